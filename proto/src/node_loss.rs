@@ -32,6 +32,8 @@ pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
 pub const CANNOT_PAUSE: &str = "bosun.dev/cannot-pause";
 /// The annotation of a Node that tells its agent's data directory from a copy of that directory.
 pub const DATA_DIRECTORY_ANNOTATION: &str = "bosun.dev/data-directory";
+/// The annotation of a Node with a watchdog: within how many seconds after the end of its lease the node has released its volumes, or is reset.
+pub const WATCHDOG_ANNOTATION: &str = "bosun.dev/watchdog-seconds";
 /// The taint by which an operator says that the machine of a node is off. Source: Kubernetes.
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The value of an [`OUT_OF_SERVICE`] taint that the servers remove when the node is back.
@@ -100,6 +102,11 @@ pub fn delay(pod: &Pod) -> Duration {
 /// How long the pod may stay paused before it is killed. Zero for a pod that is never paused.
 pub fn pause_limit(pod: &Pod) -> Duration {
     seconds(policy(pod).map_or(0, |policy| policy.pause_limit_seconds))
+}
+
+/// How long after the pod is stopped its node has released the pod's volumes, or is reset. Zero for a pod that no watchdog covers.
+pub fn watchdog(pod: &Pod) -> Duration {
+    seconds(policy(pod).map_or(0, |policy| policy.watchdog_seconds))
 }
 
 fn seconds(count: i32) -> Duration {

@@ -97,6 +97,8 @@ pub(crate) struct Notes {
     pub(crate) deleted_claims: BTreeMap<String, Duration>,
     /// What containers have written into volumes.
     pub(crate) volume_data: Vec<VolumeData>,
+    /// The first write of an earlier node that has reached the export after its next writer had started.
+    pub(crate) late_write: Option<String>,
     /// The faults that have happened.
     pub(crate) faults: Vec<Planned>,
     /// How often the operator has tainted a node.

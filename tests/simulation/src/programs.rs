@@ -12,7 +12,7 @@ use bosun_host_testing::SimulatedDisk;
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 
-use crate::settings::{PORT, TICK, node_times};
+use crate::settings::{AGENT_DIRECTORY, PORT, TICK, node_times};
 use crate::workload::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT};
 use crate::world::{Care, DEVICE_RESOURCE, Machine, key_of};
 
@@ -140,7 +140,7 @@ pub(crate) async fn attend(
     provide(&machine.disk, MOUNTS, b"");
     let host = machine.host();
     let runtime = machine.containers.runtime(host.clone(), images);
-    let mut config = bosun_node_agent::Config::new(&*machine.name, servers, "/agent");
+    let mut config = bosun_node_agent::Config::new(&*machine.name, servers, AGENT_DIRECTORY);
     config.resources.push(format!("{DEVICE_RESOURCE}=3").parse()?);
     config.has_tls = true;
     config.invitation = Some(InvitationProof {

@@ -40,6 +40,10 @@ pub(crate) enum RarePath {
     Restored,
     HangingWebhook,
     DeadWebhook,
+    MovedExport,
+    WatchdogReset,
+    /// An agent has copied a volume.
+    VolumeClone,
 }
 
 impl RarePath {
@@ -51,6 +55,7 @@ impl RarePath {
             Self::Pause,
             Self::Resume,
             Self::Pull,
+            Self::VolumeClone,
             Self::Repair,
             Self::Snapshot,
             Self::LostPod,
@@ -67,6 +72,8 @@ impl RarePath {
             Self::Restored,
             Self::HangingWebhook,
             Self::DeadWebhook,
+            Self::MovedExport,
+            Self::WatchdogReset,
         ];
         all.extend([1, 3, 5].map(Self::Servers));
         all.extend(FaultKind::ALL.map(Self::Fault));

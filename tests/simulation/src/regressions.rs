@@ -63,7 +63,35 @@ pub(crate) fn all() -> Vec<Regression> {
         shape: shape.clone(),
         plan,
     });
-    regressions.into_iter().chain([named_node_away()]).collect()
+    let small = [
+        named_node_away(),
+        cut_off_writer(),
+        cut_off_writer_with_watchdog(),
+    ];
+    regressions.into_iter().chain(small).collect()
+}
+
+/// The only writer of an NFS claim was replaced by the clock. When the link returned, the old kernel wrote over the data of the replacement.
+pub(crate) fn cut_off_writer() -> Regression {
+    Regression {
+        name: "a_cut_off_kernel_overwrites_nothing",
+        seed: 1,
+        shape: Shape {
+            servers: 1,
+            nodes: 2,
+            faults_end: Duration::from_secs(12),
+            client_pause_max: Duration::from_millis(500),
+            ..Shape::pinned(&[Feature::SharedStorage])
+        },
+        plan: plan([(2_000, 11_000, Fault::Isolate("node-1".to_owned()))]),
+    }
+}
+
+fn cut_off_writer_with_watchdog() -> Regression {
+    let mut regression = cut_off_writer();
+    regression.name = "a_watchdog_resets_a_cut_off_writer";
+    regression.shape.features.insert(Feature::Watchdogs);
+    regression
 }
 
 /// Each replacement of a pod with `nodeName` was accepted on the dead node, and lost again.

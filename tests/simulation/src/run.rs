@@ -17,15 +17,12 @@ use crate::evidence::{Evidence, Notes};
 use crate::faults::{Nemesis, Plan};
 use crate::rare_paths::RarePath;
 use crate::report::{Broken, Report};
-use crate::settings::{CLIENTS, CONVERGENCE_MAX, TICK, address, names};
+use crate::settings::{CLIENTS, CONVERGENCE_MAX, OBSERVER, TICK, address, names};
 use crate::shape::{Feature, Shape};
 use crate::workload::webhooks::PlayedWebhooks;
 use crate::workload::{GUEST, Operator, WORD};
 use crate::world::{Trace, World, elapsed, epoch};
 use crate::{invariants, programs, workload};
-
-/// The machine that sees everything and is never harmed. The operator uses it, too.
-const OBSERVER: &str = "observer";
 
 /// How often a run looks whether the data of all volumes is there.
 const DATA_CHECK: Duration = Duration::from_millis(20);
@@ -109,6 +106,10 @@ fn play(world: &World, plan: Plan, evidence: &Arc<Evidence>) -> Result<Option<No
         if sim.elapsed() >= checked + DATA_CHECK {
             checked = sim.elapsed();
             world.volumes.look(checked);
+            world.volumes.export.write_back(checked);
+            for machine in world.machines.values() {
+                machine.check_watchdog(checked);
+            }
             match difference(world, &servers) {
                 Some(_) if plan.may_lose_writes() => return Ok(None),
                 Some(difference) => {
@@ -131,6 +132,8 @@ fn play(world: &World, plan: Plan, evidence: &Arc<Evidence>) -> Result<Option<No
     }
     world.volumes.look(end);
     notes.volume_data = world.volumes.all();
+    world.volumes.export.write_back(end + CONVERGENCE_MAX);
+    notes.late_write = world.volumes.export.late_write();
     notes.lives = world.lives.all();
     (notes.faults, notes.silences) = (nemesis.done, nemesis.silences);
     notes.end = end;
@@ -157,6 +160,7 @@ fn has_given_up_log(world: &World, server: &str) -> bool {
 fn note_rare_paths(world: &World, shape: &Shape, notes: &Notes) {
     let mut paths = vec![RarePath::Servers(shape.servers)];
     paths.extend((shape.faults_end >= Duration::from_mins(2)).then_some(RarePath::MinutesOfFaults));
+    paths.extend(world.volumes.export.has_moved().then_some(RarePath::MovedExport));
     paths.extend(shape.features.iter().copied().map(RarePath::Feature));
     paths.extend(
         notes
@@ -206,6 +210,9 @@ fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
         let resources = workload::resources_of_node(index, evidence);
         let images = shape.images;
+        if shape.has(Feature::Watchdogs) {
+            machine.containers.add_watchdog();
+        }
         sim.host(name, move || {
             programs::attend(machine.clone(), servers.clone(), resources.clone(), images)
         });

@@ -28,11 +28,20 @@ pub(crate) const TRIGGERED_TIME: &str = "2000-01-01T00:00:00Z";
 
 pub(crate) const CLIENTS: usize = 2;
 
+/// The machine that sees everything and is never harmed. The operator uses it, too.
+pub(crate) const OBSERVER: &str = "observer";
+
+/// The data directory of agents.
+pub(crate) const AGENT_DIRECTORY: &str = "/agent";
+
 /// Where servers listen.
 pub(crate) const PORT: u16 = 7400;
 
 /// How long an agent may run fenced pods without an answer.
 pub(crate) const LEASE: Duration = Duration::from_secs(2);
+
+/// How long after the end of its lease a watchdog resets a node that has not released its volumes.
+pub(crate) const WATCHDOG_TIME: Duration = Duration::from_secs(3);
 
 /// A third of the production times.
 pub(crate) fn node_times() -> TimeoutSettings {

@@ -55,13 +55,17 @@ pub(crate) enum Feature {
     Autoscalers,
     /// Workloads that name their node, and NoExecute taints that come and go.
     NodeNames,
+    /// A single writer on NFS, which moves between the nodes.
+    SharedStorage,
+    /// Each node has a watchdog.
+    Watchdogs,
 }
 
 impl Feature {
     /// These have dice of their own, and odds that suit their cost.
     pub(crate) const EXTENSIONS: [Self; 3] = [Self::CustomResources, Self::Webhooks, Self::Autoscalers];
 
-    /// All others but [`Self::NodeNames`]. Any change to this list gives each seed another shape.
+    /// The features that are drawn first. Any change to this list gives each seed another shape.
     pub(crate) const BASIC: [Self; 17] = [
         Self::Jobs,
         Self::Rollouts,
@@ -164,6 +168,7 @@ impl Shape {
         if survives_taints && !Dice::new(seed, "has node names").one_in(3) {
             shape.features.insert(Feature::NodeNames);
         }
+        shape.draw_shared_storage(&Dice::new(seed, "has shared storage"));
         if shape.has(Feature::CronJobs) && faults_end < Duration::from_mins(1) {
             // Only frequent answers show that the servers were able to fire.
             shape.client_pause_max = Duration::from_millis(120);
@@ -199,6 +204,18 @@ impl Shape {
         ];
         for (feature, rarity) in Feature::EXTENSIONS.into_iter().zip(rarities) {
             self.features.extend(dice.one_in(rarity).then_some(feature));
+        }
+    }
+
+    fn draw_shared_storage(&mut self, dice: &Dice) {
+        let rarity = if self.faults.contains(&FaultKind::Isolate) {
+            2
+        } else {
+            8
+        };
+        if self.nodes > 1 && dice.one_in(rarity) {
+            self.features.insert(Feature::SharedStorage);
+            self.features.extend(dice.one_in(2).then_some(Feature::Watchdogs));
         }
     }
 

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::thread;
 
 use crate::case::Case;
+use crate::regressions;
 use crate::report::Report;
 
 /// A small cluster with several kinds of faults.
@@ -39,4 +40,10 @@ fn one_seed() {
 fn many_seeds() {
     let traces = CHEAP_SEEDS.map(|seed| check(seed).trace);
     assert!(traces.windows(2).all(|pair| pair[0] != pair[1]), "{traces:?}");
+}
+
+#[test]
+fn a_cut_off_kernel_overwrites_nothing() {
+    let report = Case::Regression(Box::new(regressions::cut_off_writer())).run();
+    assert_eq!(report.failure(), None);
 }

@@ -3,6 +3,7 @@
 //! A controller is a pure function of a snapshot and a time. It never calls another one, never waits and never reads
 //! a clock. To add one, put it into the table [`CONTROLLERS`].
 
+mod attach_detach;
 mod attempt;
 pub mod autoscaler;
 mod availability;
@@ -13,6 +14,7 @@ pub mod deployment;
 pub mod disruption_budget;
 mod early_failure;
 mod endpoints;
+mod ephemeral_volumes;
 pub mod garbage_collection;
 mod images;
 pub mod job;
@@ -33,6 +35,8 @@ mod revisions;
 pub mod stateful_set;
 pub mod taint_eviction;
 pub mod ttl;
+mod volume_holders;
+pub mod volume_swap;
 pub mod waiting_limit;
 pub mod webhook_backends;
 
@@ -40,12 +44,14 @@ pub use controller::Controller;
 
 /// All controllers.
 pub static CONTROLLERS: &[&dyn Controller] = &[
+    &attach_detach::AttachDetachController,
     &autoscaler::AutoscalerController,
     &cron_job::CronJobController,
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,
     &disruption_budget::DisruptionBudgetController,
     &endpoints::EndpointsController,
+    &ephemeral_volumes::EphemeralVolumeController,
     &garbage_collection::GarbageCollectionController,
     &images::LoadedImageController,
     &images::PrefetchController,
@@ -63,6 +69,8 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &stateful_set::StatefulSetController,
     &taint_eviction::TaintEvictionController,
     &ttl::TtlController,
+    &volume_holders::VolumeHolderController,
+    &volume_swap::VolumeSwapController,
     &webhook_backends::WebhookBackendController,
     &object_limit::EVENTS,
 ];

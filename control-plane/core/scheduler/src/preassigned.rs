@@ -9,14 +9,14 @@ use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
 use bosun_core::kinds::{node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::TakenBytes;
+use bosun_core::volumes::{TakenBytes, holders};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 
-use super::filters;
 use super::node_info::NodeInfo;
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
+use super::{filters, pod_plans};
 
 /// Accepts the pod on its node, or fails it with the reason. Source: the checks of Kubernetes' kubelet, and its
 /// reasons.
@@ -36,13 +36,36 @@ pub(crate) fn admit(
     if let Some(problem) = requirements.volumes.problem() {
         return Err(problem.to_owned());
     }
+    if let Some(why) = requirements.volumes.driver_objection(node_info.node) {
+        return Err(format!(
+            "node {} of spec.nodeName cannot mount its volumes yet: {why}",
+            node_info.name()
+        ));
+    }
     let refusal = objection(node_info, &requirements, pod);
+    if refusal.is_none() && !requirements.volumes.to_provision(node_info.node).is_empty() {
+        return Ok(pod_plans::provision(
+            pod,
+            &requirements.volumes,
+            node_info.node,
+            now,
+        ));
+    }
     node_info.decide(&requirements.requests, refusal.is_none());
     let Some((reason, message)) = refusal else {
         let on_node_loss = node_loss_policy::choose(snapshot, pod, &requirements.volumes, node_info.node);
-        let mut plan = taken(pod, on_node_loss, now);
+        let mut plan = taken(pod, on_node_loss.clone(), now);
         let of_volumes = requirements.volumes.writes(pod, node_info.node, now);
         plan.writes.extend(of_volumes);
+        let claims = requirements.volumes.on(node_info.node);
+        holders::record(
+            snapshot,
+            pod,
+            &claims,
+            node_info.name(),
+            on_node_loss.as_ref(),
+            &mut plan.writes,
+        );
         return Ok(plan);
     };
     let mut failed = pod.as_ref().clone();

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
 use bosun_core::kinds::pod::needs_node;
-use bosun_core::kinds::{controller_of, node, persistent_volume, pod, pod_security};
+use bosun_core::kinds::{controller_of, node, persistent_volume, pod, pod_security, volume_holder};
 use bosun_core::state::{Change, Snapshot};
+use bosun_core::volumes::clones;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
 use bosun_proto::pod_runtime::from_image;
+use bosun_proto::volumes::csi_source;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 /// Every pod that needs a node: what a new leader starts with.
@@ -26,11 +28,51 @@ pub fn keys(snapshot: &Snapshot) -> Vec<Key> {
 /// refer to. Or the waiting pods of a namespace that may now run on other nodes. Or what [`of_storage`] says.
 pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let mut keys = of_object(change, snapshot);
+    if change.key.kind == Kind::PersistentVolume && anything_waits(snapshot) {
+        for clone in clones::unblocked_by(change, snapshot) {
+            keys.extend(snapshot.pods_with_claim(&clone).map(|pod| pod.key()));
+        }
+    }
+    keys.extend(of_holders(change, snapshot));
     if may_end_placeholder(change, snapshot) && anything_waits(snapshot) {
         // It is not known on which node the room was kept.
         keys.push(Key::new(Kind::Node, "", ""));
     }
     keys
+}
+
+/// The waiting pods of volumes whose holders have changed, or whose holder's node has.
+fn of_holders(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
+    let volumes = match (&change.old, &change.new) {
+        (Some(Object::PersistentVolume(old)), Some(Object::PersistentVolume(new)))
+            if volume_holder::of(old) != volume_holder::of(new) =>
+        {
+            vec![new]
+        }
+        (Some(Object::Node(old)), _)
+            if node::unknown_pods::is_set(old) && !snapshot.has_nodes_with_unknown_pods() =>
+        {
+            // The key of a volume stands for all waiting pods with claims.
+            return vec![Key::new(Kind::PersistentVolume, "", "")];
+        }
+        (Some(Object::Node(old)), Some(Object::Node(new))) if node::is_ready(old) != node::is_ready(new) => {
+            snapshot.volumes_held_by(&change.key.name).collect()
+        }
+        _ => return Vec::new(),
+    };
+    volumes
+        .into_iter()
+        .filter_map(|volume| persistent_volume::spec(volume).claim_ref.as_ref())
+        .flat_map(|claim| {
+            snapshot.pods_with_claim(&Key::new(
+                Kind::PersistentVolumeClaim,
+                &claim.namespace,
+                &claim.name,
+            ))
+        })
+        .filter(|pod| needs_node(pod) || pod::awaits_node_admission(pod))
+        .map(|pod| pod.key())
+        .collect()
 }
 
 /// Whether the replacement of a lost pod was created, is no longer wanted, or may be forbidden now.
@@ -69,6 +111,9 @@ fn of_object(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         Kind::PersistentVolumeClaim | Kind::PersistentVolume | Kind::StorageClass
     ) {
         return of_storage(change, snapshot);
+    }
+    if matches!(change.key.kind, Kind::CsiNode | Kind::CsiDriver) && anything_waits(snapshot) {
+        return vec![Key::new(Kind::StorageClass, "", "")];
     }
     let (old_node, new_node) = (old.and_then(Node::from_object), new.and_then(Node::from_object));
     let is_node = old_node.is_some() || new_node.is_some();
@@ -117,10 +162,22 @@ fn of_storage(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let volume = change.new.as_ref().and_then(PersistentVolume::from_object);
     let is_taken = volume
         .is_some_and(|volume| persistent_volume::status(volume).phase == persistent_volume::phase::BOUND);
-    if is_taken || !anything_waits(snapshot) {
+    if (is_taken && !frees_slot(change)) || !anything_waits(snapshot) {
         return Vec::new();
     }
     vec![change.key.clone()]
+}
+
+/// Whether a volume no longer counts against a node's limit for its CSI driver.
+fn frees_slot(change: &Change) -> bool {
+    let slots = |object: Option<&Object>| {
+        let volume = object
+            .and_then(PersistentVolume::from_object)
+            .filter(|volume| csi_source(volume).is_some());
+        let holders = volume.into_iter().flat_map(|volume| volume_holder::of(volume));
+        holders.filter(|holder| !holder.fenced).count()
+    };
+    slots(change.new.as_ref()) < slots(change.old.as_ref())
 }
 
 fn needs_isolation(namespace: Option<&Object>) -> bool {

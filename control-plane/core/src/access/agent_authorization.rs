@@ -165,6 +165,9 @@ impl AgentMessage for ReportRequest {
             lasting_since_term: _,
             state_version: _,
             surplus_stopped: _,
+            csi_drivers: _,
+            expanded_volumes: _,
+            released_volumes: _,
             // Every node serves every Service and NetworkPolicy.
             network_warnings: _,
         } = self;

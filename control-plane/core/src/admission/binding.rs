@@ -11,7 +11,8 @@ use crate::kinds::{node, pod};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};
-use crate::volumes::{PodVolumes, TakenBytes};
+use crate::volumes::provisioning::SELECTED_NODE;
+use crate::volumes::{PodVolumes, TakenBytes, holders};
 
 /// Admits the binding of a pod. The preconditions (the pod has no node yet, the node accepts pods and has room) are
 /// checked when the write is applied.
@@ -74,7 +75,22 @@ pub fn bind(
                 "the volumes of its claims are not on this node: {objection}"
             ));
         }
+        if let Some((claim, provisioner)) = volumes.to_provision(node).first() {
+            return refuse(format!(
+                "{} has no volume yet: set its annotation {SELECTED_NODE}, and wait for {provisioner}",
+                claim.key()
+            ));
+        }
         writes.extend(volumes.writes(stored, node, stamp.now));
+        let name = &node.metadata().name;
+        holders::record(
+            snapshot,
+            stored,
+            &volumes.on(node),
+            name,
+            on_node_loss.as_ref(),
+            &mut writes,
+        );
     }
     for write in &mut writes {
         if let Write::Create(volume) = write {

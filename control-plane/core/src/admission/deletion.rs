@@ -17,6 +17,7 @@ use crate::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
 use crate::kinds::{custom_resource_definition, namespace, pod, priority_class};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
+use crate::volumes::holders;
 
 /// The only value of `dryRun` that Kubernetes knows.
 const DRY_RUN: &str = "All";
@@ -56,9 +57,8 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
         return Err(Refusal::Forbidden(key.clone(), message));
     }
     if key.kind == Kind::Node
-        && let Some(pod) = snapshot.pods_on(&key.name).find(|pod| may_still_run(pod))
+        && let Some(message) = why_node_stays(snapshot, stored)
     {
-        let message = why_node_stays(snapshot, stored, &pod.key());
         return Err(Refusal::Conflict(key.clone(), message));
     }
     let (propagation, warning) =
@@ -117,9 +117,21 @@ pub(super) fn may_still_run(pod: &Pod) -> bool {
     is_fenced(pod) && !pod::is_finished(pod) && !pod::awaits_node_admission(pod)
 }
 
-/// Why a node cannot be deleted while this pod may run there, and what the user can do. If the node has a key, that can be
+/// Why a node cannot be deleted while a pod may run there or it holds a volume, and what the user can do. If the node has a key, that can be
 /// deleted at any time.
-fn why_node_stays(snapshot: &Snapshot, node: &Object, pod: &Key) -> String {
+fn why_node_stays(snapshot: &Snapshot, node: &Object) -> Option<String> {
+    let name = &node.metadata().name;
+    let problem = match snapshot.pods_on(name).find(|pod| may_still_run(pod)) {
+        Some(pod) => format!(
+            "{} may still run there and must not run twice, so the node cannot be forgotten: drain the node first, or wait \
+             until it is lost and its pods are given up",
+            pod.key()
+        ),
+        None => format!(
+            "the node may still write to {}, so it cannot be forgotten: drain the node, and wait until it has released the volume",
+            holders::awaiting_proof(snapshot, name)?.key()
+        ),
+    };
     let credential = snapshot
         .dependents(&node.metadata().uid)
         .find(|object| object.kind() == Kind::Credential);
@@ -129,12 +141,10 @@ fn why_node_stays(snapshot: &Snapshot, node: &Object, pod: &Key) -> String {
             credential.metadata().name
         )
     });
-    format!(
-        "{pod} may still run there and must not run twice, so the node cannot be forgotten: drain the node first, or wait \
-         until it is lost and its pods are given up; if its machine is off, say so with `bosun declare-off {}`{}",
-        node.metadata().name,
+    Some(format!(
+        "{problem}; if its machine is off, say so with `bosun declare-off {name}`{}",
         end_access.unwrap_or_default()
-    )
+    ))
 }
 
 /// Checks dry run, grace period and preconditions.

@@ -7,6 +7,7 @@
 mod binding;
 mod claims;
 mod create;
+pub mod csi_report;
 pub mod custom;
 pub mod default_account;
 pub mod deferred_eviction;
@@ -42,6 +43,7 @@ mod server_side_apply;
 mod template_ports;
 mod tracked;
 mod update;
+mod volume_failover;
 pub mod volume_report;
 
 use bosun_proto::Object;
@@ -92,6 +94,7 @@ pub fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     warnings.extend(priority::warning(snapshot, object));
     warnings.extend(missing_role::warning(snapshot, object));
     warnings.extend(node_loss_policy::warning(snapshot, object));
+    warnings.extend(volume_failover::warning(snapshot, object));
     warnings.extend(network::policy_warning(snapshot, object));
     warnings
 }

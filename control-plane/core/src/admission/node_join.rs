@@ -4,18 +4,22 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
 use bosun_proto::network::{NETWORK_CONDITION, TUNNEL_KEY_ANNOTATION};
-use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, waits_for_its_node};
+use bosun_proto::node_loss::{
+    DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, WATCHDOG_ANNOTATION, waits_for_its_node,
+};
 use bosun_proto::scalars::Time;
+use bosun_proto::volumes::VOLUMES_RELEASED;
 use bosun_proto::{Object, Resource, SharedTexts};
 
 use super::node_labels;
 use crate::event;
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata, node};
-use crate::plan::Note;
+use crate::plan::{Note, PLAN_OBJECTS_MAX};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
+use crate::volumes::holders;
 
 /// The labels that the agent sets again each time it joins. Source: Kubernetes' kubelet.
 const OF_THE_MACHINE: [&str; 6] = [
@@ -57,11 +61,15 @@ pub fn join(
     if let Some(stored) = stored.filter(|stored| may_have_other_agent(stored, reported)) {
         refuse_while_in_use(snapshot, stored)?;
     }
+    let releases = match stored {
+        Some(stored) => releases_by_new_kernel(snapshot, stored, reported)?,
+        None => Vec::new(),
+    };
     if let Some(directory) = data_directory(reported) {
         let annotations = &mut node.metadata_mut().annotations;
         annotations.insert(DATA_DIRECTORY_ANNOTATION.to_owned(), directory.clone());
     }
-    follow_tunnel(&mut node, reported);
+    follow_annotations(&mut node, reported);
     let labels = changed_labels(stored, reported);
     let mut wrong = match allowed {
         AllowedLabels::All => Vec::new(),
@@ -79,7 +87,8 @@ pub fn join(
     let said: Vec<NodeCondition> = said.into_iter().filter(is_new).collect();
     node::note_pressure(&mut node, &said, stamp.now);
     node::conditions::remove(&mut node, SHUTTING_DOWN);
-    node::make_ready(&mut node, stamp.now);
+    node::conditions::remove(&mut node, VOLUMES_RELEASED);
+    holders::make_ready(snapshot, &mut node, stamp.now);
     if !node::follows_node_loss_policies(&node) {
         // This agent would never report that the condition is over.
         node::unknown_pods::clear(&mut node);
@@ -99,6 +108,7 @@ pub fn join(
         None => Write::Create(object),
     };
     let mut writes = vec![write];
+    writes.extend(releases);
     if let Some(stored) = stored.filter(|stored| !node::is_ready(stored)) {
         writes.push(ready_event(snapshot, stored, stamp.now));
     }
@@ -112,14 +122,14 @@ pub fn may_have_other_agent(stored: &Node, reported: &Node) -> bool {
     directories.is_some_and(|(stored, reported)| stored != reported) && !node::is_signed_off(stored)
 }
 
-/// Sets or removes the annotations of the tunnel. What an agent with another key has said about the network no longer holds.
-fn follow_tunnel(node: &mut Node, reported: &Node) {
+/// Sets or removes the annotations of tunnel and watchdog. What an agent with another key has said about the network no longer holds.
+fn follow_annotations(node: &mut Node, reported: &Node) {
     let reported = &reported.metadata().annotations;
     if node.metadata().annotations.get(TUNNEL_KEY_ANNOTATION) != reported.get(TUNNEL_KEY_ANNOTATION) {
         node::conditions::remove(node, NETWORK_CONDITION);
     }
     let annotations = &mut node.metadata_mut().annotations;
-    for name in node::TUNNEL_ANNOTATIONS {
+    for name in node::TUNNEL_ANNOTATIONS.into_iter().chain([WATCHDOG_ANNOTATION]) {
         match reported.get(name) {
             Some(value) => annotations.insert(name.to_owned(), value.clone()),
             None => annotations.remove(name),
@@ -129,6 +139,36 @@ fn follow_tunnel(node: &mut Node, reported: &Node) {
 
 fn data_directory(node: &Node) -> Option<&String> {
     node.metadata().annotations.get(DATA_DIRECTORY_ANNOTATION)
+}
+
+/// The holders that end because the machine has rebooted. An agent of another machine is refused while the node holds a volume, because
+/// it would answer orders for a kernel that it does not know.
+fn releases_by_new_kernel(
+    snapshot: &Snapshot,
+    stored: &Node,
+    reported: &Node,
+) -> Result<Vec<Write>, Refusal> {
+    let name = &stored.metadata().name;
+    let is_same = |of: fn(&Node) -> Option<&String>| Some(of(stored)? == of(reported)?);
+    match (is_same(data_directory), is_same(boot_id)) {
+        // The transaction has other writes too. The agent's answers end the remaining holders.
+        (Some(true), Some(false)) => Ok(holders::after_reboot(snapshot, name).take(PLAN_OBJECTS_MAX / 2).collect()),
+        (Some(false), Some(false) | None) if !holders::has_signed_off_released(stored) => {
+            holders::awaiting_proof(snapshot, name).map_or(Ok(Vec::new()), |volume| {
+                Err(Refusal::Unavailable(format!(
+                    "the last agent of node \"{name}\" had another data directory or machine, and may still write to {}: if that \
+                     machine is off, say so with `bosun declare-off {name}`",
+                    volume.key()
+                )))
+            })
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+fn boot_id(node: &Node) -> Option<&String> {
+    let id = &node::status(node).node_info.as_ref()?.boot_id;
+    (!id.is_empty()).then_some(id)
 }
 
 /// Keeps an agent with another data directory out while the earlier agent may run fenced pods: both would run them.

@@ -6,6 +6,7 @@ use bosun_proto::core_v1::{
     Node, NodeLossPolicy, PersistentVolume, Pod, PodSpec, ReplicationController, Volume,
 };
 use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION, PAUSE, STOP, WAIT, is_fenced};
+use bosun_proto::volumes::claims_of;
 use bosun_proto::{Object, Resource};
 
 use super::{NODES_MAX, may_run_processes};
@@ -13,7 +14,7 @@ use crate::kinds::job::node_losses::replaces_lost_pods;
 use crate::kinds::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
 use crate::kinds::{controller_of, cron_job, job, node, persistent_volume, pod, template};
 use crate::state::Snapshot;
-use crate::volumes::{ClaimOnNode, PodVolumes};
+use crate::volumes::{ClaimOnNode, PodVolumes, csi, holders};
 
 /// The first format of entries whose readers all know the record.
 const RECORDING_FORMAT: u32 = 6;
@@ -28,9 +29,12 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
         return None;
     }
     let annotations = &pod.metadata().annotations;
+    let mut claims = volumes.on(node);
+    // A replacement gets ephemeral volumes of its own.
+    claims.retain(|claim| !claims_of(pod).any(|named| named.is_ephemeral && named.name == claim.name));
     let action = match annotations.get(ON_NODE_LOSS_ANNOTATION) {
         Some(chosen) => chosen,
-        None => default_action(snapshot, pod, &volumes.on(node), node),
+        None => default_action(snapshot, pod, &claims, node),
     };
     Some(NodeLossPolicy {
         action: action.to_owned(),
@@ -40,7 +44,18 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
         } else {
             0
         },
+        watchdog_seconds: if action == STOP && needs_fence_of_node(snapshot, pod, &claims) {
+            node::watchdog_seconds(node).unwrap_or(0)
+        } else {
+            0
+        },
     })
+}
+
+/// Whether the pod is the single writer of a volume whose storage does not fence a lost node.
+fn needs_fence_of_node(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>]) -> bool {
+    let mut held = holders::recorded_volumes(snapshot, pod, claims);
+    holders::are_in_force(snapshot) && held.any(|(volume, _)| !csi::detach_fences(snapshot, volume))
 }
 
 fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {
@@ -54,12 +69,16 @@ fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], no
     } else if !claims.is_empty() && claims.iter().all(|claim| claim.volume.is_none_or(is_on_node)) {
         // No other node could run a replacement.
         WAIT
-    } else if pod::spec(pod)
-        .volumes
-        .iter()
-        .any(|volume| is_writable_nfs(pod, volume, claims))
+    } else if needs_fence_of_node(snapshot, pod, claims) && node::watchdog_seconds(node).is_none() {
+        // No replacement would get the volume.
+        WAIT
+    } else if holders::recorded_volumes(snapshot, pod, claims).next().is_some()
+        || pod::spec(pod)
+            .volumes
+            .iter()
+            .any(|volume| writes_to_shared_storage(pod, volume, claims))
     {
-        // A frozen process keeps its locks on the NFS server, and they would block the replacement.
+        // A frozen process keeps its mounts, and its locks on the storage. They would block the replacement.
         STOP
     } else if !node::can_pause(node, pod::spec(pod)) && !would_be_replaced(snapshot, pod) {
         // The node would kill it instead, and its work would be lost.
@@ -123,24 +142,22 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
     ))
 }
 
-fn is_writable_nfs(pod: &Pod, volume: &Volume, claims: &[ClaimOnNode<'_>]) -> bool {
+fn writes_to_shared_storage(pod: &Pod, volume: &Volume, claims: &[ClaimOnNode<'_>]) -> bool {
     let Some(source) = &volume.volume_source else {
         return false;
     };
-    let is_writable_export = |volume: &PersistentVolume| {
-        let export = persistent_volume::source(volume).and_then(|source| source.nfs.as_ref());
-        export.is_some_and(|export| !export.read_only)
+    let is_shared_and_writable = |volume: &PersistentVolume| {
+        persistent_volume::source(volume).is_some_and(|source| {
+            source.nfs.as_ref().is_some_and(|export| !export.read_only)
+                || source.csi.as_ref().is_some_and(|csi| !csi.read_only)
+        })
     };
     let by_claim = source.persistent_volume_claim.as_deref().is_some_and(|named| {
         let claim = claims.iter().find(|claim| claim.name == named.claim_name);
-        !named.read_only
-            && claim
-                .and_then(|claim| claim.volume)
-                .is_some_and(is_writable_export)
+        claim
+            .and_then(|claim| claim.volume)
+            .is_some_and(is_shared_and_writable)
     });
     let is_writable = by_claim || source.nfs.as_ref().is_some_and(|export| !export.read_only);
-    let spec = pod::spec(pod);
-    let containers = spec.init_containers.iter().chain(&spec.containers);
-    let mut mounts = containers.flat_map(|container| &container.volume_mounts);
-    is_writable && mounts.any(|mount| mount.name == volume.name && !mount.read_only)
+    is_writable && holders::writes_to(pod::spec(pod), volume)
 }

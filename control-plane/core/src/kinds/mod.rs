@@ -21,6 +21,7 @@ pub mod age;
 pub(crate) mod bindings;
 pub(crate) mod custom_schema;
 mod difference;
+pub mod external_deletion;
 #[cfg(test)]
 mod fixtures;
 pub mod image_copies;
@@ -37,6 +38,7 @@ mod selector;
 mod tolerated;
 pub mod toleration;
 mod unenforced;
+pub mod volume_holder;
 mod workload;
 pub mod wrong_time;
 
@@ -49,6 +51,7 @@ pub mod controller_revision;
 pub mod credential;
 pub mod cron_job;
 pub mod csi_driver;
+pub mod csi_node;
 pub mod csi_storage_capacity;
 pub mod custom_object;
 pub mod custom_resource_definition;
@@ -92,6 +95,7 @@ pub mod user;
 pub mod validating_admission_policy;
 pub mod validating_admission_policy_binding;
 pub mod validating_webhook_configuration;
+pub mod volume_attachment;
 
 pub use unenforced::processes::{mixed_warnings, pod_spec_and_path, process_warnings};
 
@@ -263,7 +267,11 @@ pub fn create_warnings(object: &Object) -> Vec<String> {
 
 /// The warnings about an update that Kubernetes would refuse; both objects are of one kind.
 pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
-    tolerated::of_update(stored, object)
+    let mut warnings = tolerated::of_update(stored, object);
+    if let (Object::PersistentVolume(old), Object::PersistentVolume(new)) = (stored, object) {
+        warnings.extend(external_deletion::warning(old, new));
+    }
+    warnings
 }
 
 /// The template for pods in an object, if it has one.

@@ -11,7 +11,7 @@ use bosun_proto::scalars::{Quantity, Time};
 pub use bosun_proto::volumes::is_provisioned;
 
 use super::selector::check_node_selector;
-use super::{Column, Rules, age, or_none};
+use super::{Column, Rules, age, external_deletion, or_none, volume_holder};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
@@ -79,14 +79,24 @@ impl Rules for PersistentVolume {
         }
     }
 
+    fn keep_stored(&mut self, stored: &Self) {
+        if !external_deletion::breaks_promise(stored) {
+            external_deletion::mark(self);
+        }
+        // Only a proof changes the holders.
+        volume_holder::set(self, &volume_holder::of(stored));
+    }
+
     /// The phase is not taken from the client: only a volume that a claim of this cluster has had may lose its data.
     fn prepare_create(&mut self, now: Time) {
+        volume_holder::set(self, &[]);
         self.status = Some(PersistentVolumeStatus {
             phase: phase::PENDING.into(),
             last_phase_transition_time: Some(now),
             ..PersistentVolumeStatus::default()
         });
         add_finalizer(&mut self.metadata_mut().finalizers, PROTECTION);
+        external_deletion::mark(self);
     }
 
     fn validate(&self) -> Vec<FieldError> {
@@ -114,22 +124,26 @@ impl Rules for PersistentVolume {
     fn warnings(&self) -> Vec<String> {
         let spec = spec(self);
         let mut warnings = Vec::new();
-        if !is_provisioned(self) && spec.persistent_volume_reclaim_policy != RETAIN {
+        if !is_provisioned(self)
+            && !external_deletion::applies(self)
+            && spec.persistent_volume_reclaim_policy != RETAIN
+        {
             warnings.push(format!(
                 "spec.persistentVolumeReclaimPolicy is treated like {RETAIN}: Bosun deletes only directories that it has created"
             ));
         }
         if !is_usable(source(self)) {
-            warnings.push("spec has a source that pods cannot use here: use local, hostPath or nfs".into());
+            warnings
+                .push("spec has a source that pods cannot use here: use csi, local, hostPath or nfs".into());
         }
         if spec.volume_attributes_class_name.is_some() {
             warnings.push(
                 "spec.volumeAttributesClassName is ignored: directories have no such attributes".into(),
             );
         }
-        let is_mounted = source(self).is_some_and(|source| source.nfs.is_some());
+        let is_mounted = source(self).is_some_and(|source| source.nfs.is_some() || source.csi.is_some());
         if !spec.mount_options.is_empty() && !is_mounted {
-            warnings.push("spec.mountOptions have no effect: only nfs is mounted".into());
+            warnings.push("spec.mountOptions have no effect: only csi and nfs are mounted".into());
         }
         warnings
     }
@@ -378,7 +392,9 @@ pub fn only_node(volume: &PersistentVolume) -> Option<&str> {
 
 /// Whether agents can give this source to pods.
 fn is_usable(source: Option<&PersistentVolumeSource>) -> bool {
-    source.is_none_or(|source| source.local.is_some() || source.host_path.is_some() || source.nfs.is_some())
+    source.is_none_or(|source| {
+        source.local.is_some() || source.host_path.is_some() || source.nfs.is_some() || source.csi.is_some()
+    })
 }
 
 /// The names of the sources that are set.

@@ -28,6 +28,8 @@ pub mod phase {
 
 /// The finalizer of a claim that pods may use. Source: Kubernetes.
 pub const PROTECTION: &str = "kubernetes.io/pvc-protection";
+/// The annotation by which an incoming claim asks for the maintenance of the claim with this uid.
+pub const REPLACES: &str = "bosun.dev/replaces";
 /// Names the StorageClass in manifests that are older than the field. Source: Kubernetes.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
@@ -86,6 +88,15 @@ impl Rules for PersistentVolumeClaim {
                     "may not be changed, except for resources.requests; create another claim",
                 );
             }
+            // A copy is valid only if its maintenance has had no break.
+            let replaced = old.metadata().annotations.get(REPLACES);
+            if replaced.is_some() && replaced != self.metadata().annotations.get(REPLACES) {
+                let field = format!("metadata.annotations[{REPLACES}]");
+                check.forbidden(
+                    &field,
+                    "may not be changed; undo the restore or move with --abort",
+                );
+            }
             // Less than a failed expansion has asked for is fine.
             if requested_bytes(self) < requested_bytes(old).min(granted_bytes(old)) {
                 let field = format!("spec.resources.requests[{STORAGE}]");
@@ -97,14 +108,6 @@ impl Rules for PersistentVolumeClaim {
     fn warnings(&self) -> Vec<String> {
         let spec = spec(self);
         let mut warnings = Vec::new();
-        if spec.data_source.is_some() || spec.data_source_ref.is_some() {
-            let field = if spec.data_source.is_some() {
-                "dataSource"
-            } else {
-                "dataSourceRef"
-            };
-            warnings.push(format!("spec.{field} is ignored: a new volume is empty"));
-        }
         if spec.volume_mode.as_deref().is_some_and(|mode| mode != FILESYSTEM) {
             warnings.push("spec.volumeMode has to be Filesystem: pods cannot use block devices here".into());
         }
@@ -161,7 +164,7 @@ fn mirror_data_source(spec: &mut PersistentVolumeClaimSpec) {
     }
 }
 
-fn check_claim_spec(check: &mut Check, spec: &PersistentVolumeClaimSpec) {
+pub(super) fn check_claim_spec(check: &mut Check, spec: &PersistentVolumeClaimSpec) {
     check_access_modes(check, &spec.access_modes);
     check_storage(check, "resources.requests", storage_in(spec));
     if let Some(class) = spec
@@ -214,6 +217,12 @@ pub fn is_growing(claim: &PersistentVolumeClaim) -> bool {
 /// Whether it has a volume.
 pub fn is_bound(claim: &PersistentVolumeClaim) -> bool {
     status(claim).phase == phase::BOUND
+}
+
+/// Whether it is for writing, but not by many nodes.
+pub fn has_single_writer(claim: &PersistentVolumeClaim) -> bool {
+    let has = |wanted: &str| spec(claim).access_modes.iter().any(|mode| mode == wanted);
+    (has("ReadWriteOnce") || has(ONE_POD)) && !has("ReadWriteMany")
 }
 
 /// Whether only one pod at a time may use it.

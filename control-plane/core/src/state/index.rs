@@ -11,6 +11,7 @@ use uuid::fmt::Hyphenated;
 use uuid::{Builder, Uuid};
 
 use super::allocations::Allocations;
+use super::attachments::Attachments;
 use super::definitions::Definitions;
 use super::job_order::JobOrder;
 use super::missing_pods::MissingPods;
@@ -27,7 +28,7 @@ use super::unassigned_pods::UnassignedPods;
 use super::waiting_pods::WaitingPods;
 use crate::kinds::bindings::{RoleHolder, role_holders};
 use crate::kinds::node::unknown_pods;
-use crate::kinds::{self, event, pod};
+use crate::kinds::{self, event, pod, volume_holder};
 
 /// Which object, in the form of the indexes: 16 bytes in place of a text of 36 that stands elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,6 +76,10 @@ pub(super) struct Index {
     pub(super) job_order: JobOrder,
     /// (PersistentVolumeClaim, pod that names it and has not finished)
     pub(super) claim_users: OrdSet<(Key, Key)>,
+    /// (node, PersistentVolume that it holds)
+    pub(super) held_volumes: OrdSet<(String, Key)>,
+    /// The VolumeAttachments of each volume.
+    pub(super) attachments: Attachments,
     /// What each node offers, by name.
     pub(super) node_offers: OrdMap<Name, NodeOffer>,
     /// The nodes with the condition of [`unknown_pods`].
@@ -124,6 +129,12 @@ impl Index {
         }
         if matches!(key.kind, Kind::Node | Kind::Service) {
             self.allocations.update(key, old, new);
+        }
+        if key.kind == Kind::PersistentVolume {
+            self.update_held_volumes(key, old, new);
+        }
+        if key.kind == Kind::VolumeAttachment {
+            self.attachments.update(key, old, new);
         }
         if key.kind == Kind::EndpointSlice {
             self.services.update_slice(key, old, new);
@@ -230,6 +241,15 @@ impl Index {
         }
         for holder in new.into_iter().flat_map(role_holders) {
             self.bindings.insert((holder, key.clone()));
+        }
+    }
+
+    fn update_held_volumes(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
+        for holder in volume_holder::of_version(old) {
+            self.held_volumes.remove(&(holder.node, key.clone()));
+        }
+        for holder in volume_holder::of_version(new) {
+            self.held_volumes.insert((holder.node, key.clone()));
         }
     }
 

@@ -3,7 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Name, Object, Resource, Time};
 
 use super::codec::ENTRY_FORMAT;
@@ -253,6 +253,16 @@ impl Snapshot {
             .claim_users
             .range((claim.clone(), first_key())..)
             .take_while(move |(named, _)| *named == claim)
+            .filter_map(|(_, key)| self.find_key(key))
+    }
+
+    /// The volumes that have this node among their holders, fenced or not.
+    pub fn volumes_held_by(&self, node: &str) -> impl Iterator<Item = &Arc<PersistentVolume>> + use<'_> {
+        let node = node.to_owned();
+        self.index
+            .held_volumes
+            .range((node.clone(), first_key())..)
+            .take_while(move |(holder, _)| *holder == node)
             .filter_map(|(_, key)| self.find_key(key))
     }
 

@@ -8,6 +8,9 @@ use bosun_proto::selector::LabelSelector;
 use bosun_proto::volumes::LOCAL_PROVISIONER;
 
 use super::classes::class_of;
+use super::clones::source_name;
+use super::holders::is_held;
+use super::provisioning::awaited_provisioner;
 use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::Snapshot;
 
@@ -48,6 +51,8 @@ fn is_suitable(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool
     // Most volumes belong to other claims. The size comes last, because it is text.
     if reserved_for.is_some_and(|reserved_for| !is_reference_to(reserved_for, claim))
         || volume.metadata().deletion_timestamp.is_some()
+        // A node of its earlier claim may still write.
+        || is_held(volume)
         || !["", volume.metadata().name.as_str()].contains(&asked.volume_name.as_str())
         || offered.volume_mode != asked.volume_mode
         || persistent_volume::capacity(volume) < persistent_volume_claim::requested_bytes(claim)
@@ -56,6 +61,10 @@ fn is_suitable(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool
     }
     if reserved_for.is_some() {
         return true;
+    }
+    // A free volume does not have the data of the source.
+    if source_name(claim).is_some() && asked.volume_name.is_empty() {
+        return false;
     }
     let has_all_modes = asked
         .access_modes
@@ -90,7 +99,11 @@ pub fn gets_volume_with_pod(snapshot: &Snapshot, claim: &PersistentVolumeClaim) 
 pub fn why_unbound(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String {
     let spec = persistent_volume_claim::spec(claim);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
-    if gets_volume_with_pod(snapshot, claim) {
+    if let Some(provisioner) = awaited_provisioner(snapshot, claim) {
+        format!(
+            "it waits for the external provisioner {provisioner:?}: if no volume comes, check that the provisioner runs"
+        )
+    } else if gets_volume_with_pod(snapshot, claim) {
         "it gets its volume when the first pod that uses it is assigned to a node".into()
     } else if !spec.volume_name.is_empty() {
         let name = &spec.volume_name;
@@ -98,6 +111,8 @@ pub fn why_unbound(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String
             "it names PersistentVolume {name:?}, which does not exist, is too small, has another class or access mode, or belongs \
              to another claim"
         )
+    } else if class.is_empty() && source_name(claim).is_some() {
+        "spec.dataSource needs a StorageClass that creates volumes: create the claim again with one".into()
     } else if class.is_empty() {
         "it names no StorageClass, and no PersistentVolume without one suits it: create such a volume, or a default class".into()
     } else if class_of(snapshot, claim).is_none() {

@@ -7,11 +7,19 @@ use std::sync::Arc;
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod, Volume};
 use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::StorageClass;
+use bosun_proto::volumes::claim_of;
+use bosun_proto::volumes::csi_source;
 use bosun_proto::{Key, Object, Resource};
 
 use super::binding::{new_volume, take, with_volume};
 use super::classes::class_of;
+use super::csi::{DriverSlots, Slot};
+use super::ephemeral;
+use super::holders::AllowedNodes;
+use super::maintenance;
 use super::matching::{gets_volume_with_pod, suitable_volumes, why_unbound};
+use super::origins::Origins;
+use super::provisioning::{external_class, selected_node};
 use super::{TakenBytes, disk_bytes};
 use crate::kinds::node::selector_terms::term_matches;
 use crate::kinds::persistent_volume::FILESYSTEM;
@@ -33,8 +41,12 @@ pub struct PodVolumes {
     problem: Option<String>,
     bound: Vec<(Arc<PersistentVolumeClaim>, Arc<PersistentVolume>)>,
     open: Vec<OpenClaim>,
+    allowed_nodes: AllowedNodes,
+    origins: Origins,
     /// The bytes of the volumes on each node. Empty if no volume may have to be created.
     taken: BTreeMap<String, i64>,
+    /// Empty if no volume may be that of a CSI driver.
+    drivers: DriverSlots,
 }
 
 /// A claim that gets its volume together with the pod's node.
@@ -45,6 +57,10 @@ struct OpenClaim {
     volumes: Vec<Arc<PersistentVolume>>,
     /// The class by which a directory can be created.
     class: Option<Arc<StorageClass>>,
+    /// The class by which an external provisioner can create a volume.
+    external: Option<Arc<StorageClass>>,
+    /// The node for which the provisioner does so already, if that node is ready.
+    selected: Option<Arc<Node>>,
 }
 
 /// A claim of a pod, and the volume that it has if the pod gets a certain node.
@@ -59,6 +75,7 @@ pub struct ClaimOnNode<'a> {
 enum Supply<'a> {
     Existing(&'a Arc<PersistentVolume>),
     New(&'a StorageClass),
+    External(&'a StorageClass),
 }
 
 impl PodVolumes {
@@ -74,18 +91,19 @@ impl PodVolumes {
         if volumes.open.iter().any(|open| open.class.is_some()) {
             volumes.taken.clone_from(taken.get(snapshot));
         }
+        if !volumes.open.is_empty() || !volumes.slots(&[]).is_empty() {
+            volumes.drivers.clone_from(taken.slots.get(snapshot));
+        }
         volumes
     }
 
     fn add(&mut self, snapshot: &Snapshot, pod: &Pod, key: &Key) -> Result<(), String> {
         let name = &key.name;
         let Some(claim) = snapshot.find_key::<PersistentVolumeClaim>(key) else {
-            // Versions that knew no claims ran such pods, and manifests from that time still have to work.
-            if !is_used(pod, name) && !pod::has_revision(pod) {
-                return Ok(());
-            }
-            return Err(format!("persistentvolumeclaim {name:?} not found"));
+            return why_missed(snapshot, pod, name).map_or(Ok(()), Err);
         };
+        maintenance::check(snapshot, claim, pod)?;
+        self.origins.add(snapshot, pod, claim)?;
         if claim.metadata().deletion_timestamp.is_some() {
             return Err(format!("persistentvolumeclaim {name:?} is being deleted"));
         }
@@ -116,13 +134,17 @@ impl PodVolumes {
                     "persistentvolumeclaim {name:?} is bound to persistentvolume {volume:?}, which does not exist"
                 ));
             };
+            self.allowed_nodes.add(snapshot, pod, claim, volume)?;
             self.bound.push((claim.clone(), volume.clone()));
         } else if gets_volume_with_pod(snapshot, claim) {
             let is_local = |class: &&Arc<StorageClass>| storage_class::is_local(class);
+            let selected = selected_node(claim).and_then(|name| snapshot.find::<Node>("", name));
             self.open.push(OpenClaim {
                 claim: claim.clone(),
                 volumes: suitable_volumes(snapshot, claim).into_iter().cloned().collect(),
                 class: class_of(snapshot, claim).filter(is_local).cloned(),
+                external: external_class(snapshot, claim).cloned(),
+                selected: selected.filter(|node| node::is_ready(node)).cloned(),
             });
         } else {
             let reason = why_unbound(snapshot, claim);
@@ -146,7 +168,78 @@ impl PodVolumes {
         if self.problem.is_some() {
             return Some("node(s) could not take the pod without its volumes".into());
         }
-        self.supplies(node).err().map(Cow::Borrowed)
+        match self.supplies(node) {
+            Ok(supplies) => self
+                .drivers
+                .objection(node, &self.slots(&supplies))
+                .map(Cow::Owned),
+            Err(objection) => Some(objection.into()),
+        }
+    }
+
+    /// Why the CSI drivers of this node cannot take the pod's volumes now. That may change, so a pod that names the node waits.
+    pub fn driver_objection(&self, node: &Node) -> Option<String> {
+        self.drivers
+            .objection(node, &self.slots(&self.supplies(node).unwrap_or_default()))
+    }
+
+    /// The pod's volumes of CSI drivers, if its open claims get these supplies.
+    fn slots<'a>(&'a self, supplies: &[Supply<'a>]) -> Vec<Slot<'a>> {
+        let driver_of = |volume: &'a PersistentVolume| csi_source(volume).map(|source| &source.driver);
+        let bound = self
+            .bound
+            .iter()
+            .map(|(claim, volume)| (claim, driver_of(volume)));
+        let open = self
+            .open
+            .iter()
+            .zip(supplies)
+            .map(|(open, supply)| match *supply {
+                Supply::Existing(volume) => (&open.claim, driver_of(volume)),
+                Supply::External(class) if self.drivers.is_driver(&class.provisioner) => {
+                    (&open.claim, Some(&class.provisioner))
+                }
+                Supply::External(_) | Supply::New(_) => (&open.claim, None),
+            });
+        let slots = bound.chain(open).filter_map(|(claim, driver)| {
+            Some(Slot {
+                driver: driver?,
+                claim_uid: &claim.metadata().uid,
+            })
+        });
+        slots.collect()
+    }
+
+    /// Counts the pod's volumes of CSI drivers on this node, for the pods after it.
+    pub fn take_slots(&self, node: &Node, taken: &mut TakenBytes) {
+        for slot in self.slots(&self.supplies(node).unwrap_or_default()) {
+            taken.slots.add(&node.metadata().name, &slot);
+        }
+    }
+
+    /// The claims for which a provisioner has to create a volume before the pod can get this node, each with that provisioner.
+    pub fn to_provision(&self, node: &Node) -> Vec<(&Arc<PersistentVolumeClaim>, &str)> {
+        let supplies = self.supplies(node).unwrap_or_default();
+        let claims = self
+            .open
+            .iter()
+            .zip(supplies)
+            .filter_map(|(open, supply)| match supply {
+                Supply::External(class) => Some((&open.claim, class.provisioner.as_str())),
+                Supply::Existing(_) | Supply::New(_) => None,
+            });
+        claims.collect()
+    }
+
+    /// The class whose provisioner may create the claim's volume for this node. An earlier choice stands unless its node lacks the driver.
+    fn external_supply<'a>(&self, open: &'a OpenClaim, node: &Node) -> Option<&'a StorageClass> {
+        let class = open.external.as_deref().filter(|class| is_allowed(class, node))?;
+        let driver = &class.provisioner;
+        let selected = open.selected.as_deref();
+        selected
+            .filter(|selected| !self.drivers.is_driver(driver) || self.drivers.is_on(driver, selected))
+            .is_none_or(|selected| selected.metadata().name == node.metadata().name)
+            .then_some(class)
     }
 
     /// How each open claim gets its volume on this node; or why the node will not do.
@@ -157,6 +250,10 @@ impl PodVolumes {
         if !self.bound.iter().all(|(_, volume)| is_reached_by(volume, node)) {
             return Err("node(s) didn't match PersistentVolume's node affinity");
         }
+        if let Some(objection) = self.allowed_nodes.objection(&node.metadata().name) {
+            return Err(objection);
+        }
+        self.origins.check(node)?;
         let mut chosen: BTreeSet<&str> = BTreeSet::new();
         let mut bytes = self.taken.get(&node.metadata().name).copied().unwrap_or(0);
         let mut supplies = Vec::with_capacity(self.open.len());
@@ -168,6 +265,10 @@ impl PodVolumes {
             if let Some(volume) = free {
                 chosen.insert(volume.metadata().name.as_str());
                 supplies.push(Supply::Existing(volume));
+                continue;
+            }
+            if let Some(class) = self.external_supply(open, node) {
+                supplies.push(Supply::External(class));
                 continue;
             }
             let Some(class) = open.class.as_deref().filter(|class| is_allowed(class, node)) else {
@@ -188,7 +289,7 @@ impl PodVolumes {
         let supplies = self.supplies(node).unwrap_or_default();
         let open = self.open.iter().zip(supplies).map(|(open, supply)| match supply {
             Supply::Existing(volume) => (&open.claim, Some(volume)),
-            Supply::New(_) => (&open.claim, None),
+            Supply::New(_) | Supply::External(_) => (&open.claim, None),
         });
         let claims = bound.chain(open).map(|(claim, volume)| ClaimOnNode {
             name: &claim.metadata().name,
@@ -227,8 +328,10 @@ impl PodVolumes {
             let claim = &open.claim;
             let (of_volume, bound) = match supply {
                 Supply::Existing(volume) => (take(volume, claim, now), with_volume(claim, volume)),
+                // The pod is not assigned while `to_provision` names a claim.
+                Supply::External(_) => continue,
                 Supply::New(class) => {
-                    let volume = new_volume(claim, class, node, now);
+                    let volume = self.origins.mark(claim, new_volume(claim, class, node, now));
                     let bound = with_volume(claim, &volume);
                     (Write::Create(volume.into()), bound)
                 }
@@ -260,14 +363,23 @@ impl PodVolumes {
     }
 }
 
+/// Why the pod waits for a claim that does not exist. Versions that knew no claims ran pods that do not use theirs, and manifests
+/// from that time still have to work.
+fn why_missed(snapshot: &Snapshot, pod: &Pod, claim: &str) -> Option<String> {
+    if ephemeral::is_named(pod, claim) {
+        // The scheduler's placeholders have no name, and never get claims.
+        let is_stored = !pod.metadata().name.is_empty();
+        (is_stored && is_used(pod, claim)).then(|| ephemeral::why_missing(snapshot, claim))
+    } else {
+        (is_used(pod, claim) || pod::has_revision(pod))
+            .then(|| format!("persistentvolumeclaim {claim:?} not found"))
+    }
+}
+
 /// Whether a container uses the volume of this claim.
 fn is_used(pod: &Pod, claim: &str) -> bool {
     let spec = pod::spec(pod);
-    let is_of_claim = |volume: &&Volume| {
-        let source = volume.volume_source.as_ref();
-        let source = source.and_then(|source| source.persistent_volume_claim.as_deref());
-        source.is_some_and(|source| source.claim_name == claim)
-    };
+    let is_of_claim = |volume: &&Volume| claim_of(pod, volume).is_some_and(|named| named.name == claim);
     let mut volumes = spec.volumes.iter().filter(is_of_claim);
     volumes.any(|volume| {
         let mut containers = spec.init_containers.iter().chain(&spec.containers);

@@ -20,8 +20,16 @@ struct Rights {
 /// The fields that a deletion changes.
 const ENDING: &[&str] = &["metadata.deletion", "metadata.finalizers", "metadata.generation"];
 const OWNERS: &[&str] = &["metadata.ownerReferences"];
+const HOLDERS: &[&str] = &["metadata.annotations.bosun.dev/holders"];
 
 const RIGHTS: &[Rights] = &[
+    Rights {
+        component: "volume-holder-controller",
+        creates: &[],
+        removes: Some(&[]),
+        changes: &[(Some(Kind::PersistentVolume), HOLDERS)],
+        counts: false,
+    },
     Rights {
         component: "webhook-backend-controller",
         creates: &[Kind::ConfigMap],
@@ -179,6 +187,7 @@ const RIGHTS: &[Rights] = &[
                 Some(Kind::Node),
                 &["status.conditions", "spec.taints", "metadata.generation"],
             ),
+            (Some(Kind::PersistentVolume), HOLDERS),
             (Some(Kind::Pod), &["status"]),
             (Some(Kind::Pod), ENDING),
         ],
@@ -265,6 +274,26 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "ephemeral-volume-controller",
+        creates: &[Kind::PersistentVolumeClaim],
+        removes: Some(&[Kind::PersistentVolumeClaim]),
+        changes: &[(Some(Kind::PersistentVolumeClaim), ENDING)],
+        counts: false,
+    },
+    Rights {
+        component: "attachdetach-controller",
+        creates: &[Kind::VolumeAttachment],
+        removes: Some(&[Kind::VolumeAttachment]),
+        changes: &[
+            (Some(Kind::VolumeAttachment), ENDING),
+            (
+                Some(Kind::PersistentVolume),
+                &["metadata.annotations.bosun.dev/holders"],
+            ),
+        ],
+        counts: false,
+    },
+    Rights {
         component: "persistentvolume-controller",
         creates: &[],
         removes: Some(&[Kind::PersistentVolume, Kind::PersistentVolumeClaim]),
@@ -272,6 +301,13 @@ const RIGHTS: &[Rights] = &[
             (
                 Some(Kind::PersistentVolume),
                 &["status", "spec.claimRef", "spec.capacity"],
+            ),
+            (
+                Some(Kind::PersistentVolumeClaim),
+                &[
+                    "metadata.annotations.volume.kubernetes.io/storage-provisioner",
+                    "metadata.annotations.volume.beta.kubernetes.io/storage-provisioner",
+                ],
             ),
             // It keeps data that its policy would delete, never the reverse.
             (
@@ -288,6 +324,24 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "volume-swap-controller",
+        creates: &[],
+        removes: Some(&[Kind::PersistentVolumeClaim, Kind::Pod]),
+        changes: &[
+            (
+                Some(Kind::PersistentVolume),
+                &["status", "spec.claimRef", "spec.persistentVolumeReclaimPolicy"],
+            ),
+            (
+                Some(Kind::PersistentVolumeClaim),
+                &["status", "spec.volumeName", "spec.storageClassName"],
+            ),
+            (Some(Kind::Pod), &["status.conditions"]),
+            (Some(Kind::Pod), ENDING),
+        ],
+        counts: false,
+    },
+    Rights {
         component: "default-scheduler",
         // With a pod that needs one.
         creates: &[Kind::PersistentVolume],
@@ -298,6 +352,7 @@ const RIGHTS: &[Rights] = &[
             // Pods that are preempted.
             (Some(Kind::Pod), ENDING),
             // The volumes of the pod's claims.
+            (Some(Kind::PersistentVolume), HOLDERS),
             (Some(Kind::PersistentVolume), &["status", "spec.claimRef"]),
             (
                 Some(Kind::PersistentVolumeClaim),
@@ -305,6 +360,7 @@ const RIGHTS: &[Rights] = &[
                     "status",
                     "spec.volumeName",
                     "metadata.annotations.bosun.dev/used-by",
+                    "metadata.annotations.volume.kubernetes.io/selected-node",
                 ],
             ),
         ],

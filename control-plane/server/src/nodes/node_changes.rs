@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
-use bosun_core::kinds::{persistent_volume, pod, pod_security};
+use bosun_core::kinds::{persistent_volume, pod, pod_security, volume_holder};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::{Namespace, PersistentVolume, Pod};
 use bosun_proto::images::copies;
@@ -86,6 +86,8 @@ pub(super) struct Changes {
     pub(super) has_followed: bool,
     /// Whether a directory of a volume has to be removed on the node.
     pub(super) has_removals: bool,
+    /// Whether the orders to release volumes may have changed.
+    pub(super) has_releases: bool,
     /// LoadedImages and ImagePrefetches that may concern the node.
     pub(super) images: BTreeSet<Key>,
     /// The keys of records about the network.
@@ -274,6 +276,16 @@ impl Subscriptions {
         }
     }
 
+    fn distribute_releases(&mut self, change: &Change) {
+        let versions = [change.old.as_ref(), change.new.as_ref()];
+        let holders = versions.into_iter().flat_map(volume_holder::of_version);
+        for holder in holders.filter(|holder| holder.order != 0) {
+            put(&mut self.inboxes, self.by_node.get(&holder.node), |changes| {
+                changes.has_releases = true;
+            });
+        }
+    }
+
     fn distribute(&mut self, change: &Change, snapshot: &Snapshot) {
         self.network.note(change);
         match change.key.kind {
@@ -310,12 +322,15 @@ impl Subscriptions {
             Kind::ConfigMap
             | Kind::Secret
             | Kind::ServiceAccount
+            | Kind::CsiDriver
+            | Kind::VolumeAttachment
             | Kind::PersistentVolumeClaim
             | Kind::PersistentVolume => {
                 let concerned = self.by_followed.get(&change.key);
                 put(&mut self.inboxes, concerned, |changes| {
                     changes.has_followed = true;
                 });
+                self.distribute_releases(change);
                 if let Some(node) = node_with_removal(change) {
                     let concerned = self.by_node.get(node);
                     put(&mut self.inboxes, concerned, |changes| {

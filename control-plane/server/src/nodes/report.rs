@@ -1,13 +1,16 @@
 //! Reports of agents become transactions: one for each pod, and all of a report in one group.
 
-use bosun_core::admission::{node_pressure, pod_status, reported_times, volume_report};
+use bosun_core::admission::{csi_report, node_pressure, pod_status, reported_times, volume_report};
 use bosun_core::event;
 use bosun_core::kinds::pod;
-use bosun_core::plan::Note;
+use bosun_core::plan::{Note, Plan};
 use bosun_core::refusal::Refusal;
 use bosun_core::state::{Outcome, Snapshot, Write};
+use bosun_core::volumes::holders;
 use bosun_proto::core_v1::{NodeCondition, Pod};
-use bosun_proto::node::{EventReport, NetworkWarning, PodReport, ReportRequest, VolumeReport};
+use bosun_proto::node::{
+    EventReport, NetworkWarning, PodReport, ReleasedVolume, ReportRequest, VolumeReport,
+};
 use bosun_proto::{Key, Kind, Resource, Time};
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
@@ -60,6 +63,19 @@ pub(super) async fn process(
             warnings.await;
             Ok(())
         })?;
+    let releases = request.released_volumes.iter();
+    try_join_all(releases.map(|released| process_release(replica, node, released, &check_session))).await?;
+    if let Some(registered) = &request.csi_drivers {
+        let about = Key::new(Kind::Node, "", node);
+        let plan =
+            |snapshot: &Snapshot| csi_report::drivers(snapshot, node, &registered.drivers, replica.now());
+        carry_out(replica, node, &about, &check_session, plan).await?;
+    }
+    for report in &request.expanded_volumes {
+        let about = Key::new(Kind::PersistentVolume, "", &report.name);
+        let plan = |snapshot: &Snapshot| csi_report::expansion(snapshot, node, report);
+        carry_out(replica, node, &about, &check_session, plan).await?;
+    }
     if request.surplus_stopped {
         let decide =
             |snapshot: &Snapshot| (Vec::from_iter(node_pressure::surplus_stopped(snapshot, node)), ());
@@ -118,16 +134,44 @@ async fn process_volume(
     report: &VolumeReport,
     check_session: &impl Fn() -> Result<(), Status>,
 ) -> Result<(), Status> {
+    let about = Key::new(Kind::PersistentVolume, "", &report.name);
+    let plan = |snapshot: &Snapshot| volume_report::report(snapshot, node, report);
+    carry_out(replica, node, &about, check_session, plan).await
+}
+
+/// Applies the plan that follows from a report about an object, and records its notes.
+async fn carry_out(
+    replica: &Replica,
+    node: &str,
+    about: &Key,
+    check_session: &impl Fn() -> Result<(), Status>,
+    plan: impl Fn(&Snapshot) -> Plan,
+) -> Result<(), Status> {
     let decide = |snapshot: &Snapshot| {
-        let plan = volume_report::report(snapshot, node, report);
+        let plan = plan(snapshot);
         (plan.writes, plan.notes)
     };
-    let name = &report.name;
-    let too_fast = || format!("PersistentVolume {name} changes too fast to process a report about it");
+    let too_fast = || format!("{about} changes too fast to process a report about it");
     for note in apply(replica, check_session, decide, too_fast).await? {
         record_note(replica, node, &note, replica.now()).await;
     }
     Ok(())
+}
+
+async fn process_release(
+    replica: &Replica,
+    node: &str,
+    released: &ReleasedVolume,
+    check_session: &impl Fn() -> Result<(), Status>,
+) -> Result<(), Status> {
+    let decide = |snapshot: &Snapshot| (Vec::from_iter(holders::release(snapshot, node, released)), ());
+    let too_fast = || {
+        format!(
+            "PersistentVolume {} changes too fast to record its release",
+            released.name
+        )
+    };
+    apply(replica, check_session, decide, too_fast).await
 }
 
 /// Decides what a report changes, and proposes that. Decides again if the objects have changed in between. Returns

@@ -7,7 +7,7 @@ use bosun_core::state::Snapshot;
 use bosun_core::volumes;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{RemoveVolumes, SessionEvent, Settings, WantedImages};
+use bosun_proto::node::{ReleaseVolumes, RemoveVolumes, SessionEvent, Settings, WantedImages};
 use bosun_proto::{Key, Kind};
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
@@ -29,6 +29,7 @@ pub(super) struct SessionEvents {
     /// The ConfigMaps and Secrets that the agent has.
     sent_settings: SentSettings,
     sent_volumes: SentVolumes,
+    sent_releases: ReleaseVolumes,
     sent_images: SentImages,
     sent_tokens: SentTokens,
     sequence: u64,
@@ -47,6 +48,7 @@ impl SessionEvents {
             requests,
             sent_settings: SentSettings::default(),
             sent_volumes: SentVolumes::default(),
+            sent_releases: ReleaseVolumes::default(),
             sent_images: SentImages::default(),
             sent_tokens,
             sequence: 0,
@@ -86,6 +88,7 @@ impl SessionEvents {
         }
         let (snapshot, unsent, network) = self.changes.take()?;
         let images = self.unsent_images(&snapshot, &unsent);
+        let releases = self.unsent_releases(&snapshot, &unsent);
         let (assignments, may_need_settings, may_remove_volumes): (Vec<Event>, bool, bool) = match unsent {
             Unsent::FullSet => {
                 let parts = assignments::full_set(&snapshot, &self.node);
@@ -119,13 +122,25 @@ impl SessionEvents {
         let events = events
             .chain(settings.into_iter().map(Event::Settings))
             .chain(images.map(Event::Images))
-            .chain(assignments);
+            .chain(assignments)
+            .chain(releases.map(Event::ReleaseVolumes));
         let events = events.chain(removals.map(Event::RemoveVolumes));
         Some(
             events
                 .map(|event| self.event(event, snapshot.version()))
                 .collect(),
         )
+    }
+
+    fn unsent_releases(&mut self, snapshot: &Snapshot, unsent: &Unsent) -> Option<ReleaseVolumes> {
+        if matches!(unsent, Unsent::Changes(changes) if !changes.has_releases) {
+            return None;
+        }
+        let orders = volumes::holders::orders(snapshot, &self.node);
+        (orders != self.sent_releases.orders).then(|| {
+            self.sent_releases = ReleaseVolumes { orders };
+            self.sent_releases.clone()
+        })
     }
 
     fn unsent_images(&mut self, snapshot: &Snapshot, unsent: &Unsent) -> Option<WantedImages> {

@@ -25,13 +25,23 @@ type Field = (&'static str, &'static str, i32);
 /// files generated.proto of core/v1 and batch/v1 soon after the release of 1.37.0 (kubernetes at 121460de and fde22c3f), and
 /// that of scheduling/v1alpha3 of the same time. Those of autoscaling/v2 and storage/v1 are from kubernetes/api at 10b39a39.
 /// A field must leave this list when fields.txt has it.
-const NEWER: [Field; 62] = [
+const NEWER: [Field; 72] = [
     (
         "autoscaling.v2.HorizontalPodAutoscalerCondition",
         "observedGeneration",
         6,
     ),
     ("storage.v1.CSIDriverSpec", "preventPodSchedulingIfMissing", 11),
+    ("storage.v1.CSINode", "status", 3),
+    ("storage.v1.CSINodeStatus", "storageHealth", 1),
+    ("storage.v1.StorageHealth", "name", 1),
+    ("storage.v1.StorageHealth", "healthConditions", 2),
+    ("storage.v1.StorageHealthCondition", "status", 1),
+    ("storage.v1.StorageHealthCondition", "reason", 2),
+    ("storage.v1.StorageHealthCondition", "message", 3),
+    ("storage.v1.StorageHealthCondition", "accessMode", 4),
+    ("storage.v1.StorageHealthCondition", "volumeMode", 5),
+    ("storage.v1.StorageHealthCondition", "lastTransitionTime", 6),
     ("core.v1.ClusterTrustBundleProjection", "user", 6),
     ("core.v1.ConfigMapVolumeSource", "defaultUser", 5),
     ("core.v1.DownwardAPIVolumeFile", "user", 5),
@@ -133,6 +143,7 @@ const ONLY_OURS: [Field; 14] = [
     ("core.v1.NodeLossPolicy", "action", 1),
     ("core.v1.NodeLossPolicy", "delaySeconds", 2),
     ("core.v1.NodeLossPolicy", "pauseLimitSeconds", 3),
+    ("core.v1.NodeLossPolicy", "watchdogSeconds", 4),
     ("core.v1.PodStatus", "onNodeLoss", 1000),
 ];
 
@@ -293,6 +304,9 @@ macro_rules! check_upstream {
     };
     (storage v1 CsiDriver) => {
         check_kind::<k8s_openapi::api::storage::v1::CSIDriver>(Kind::CsiDriver)
+    };
+    (storage v1 CsiNode) => {
+        check_kind::<k8s_openapi::api::storage::v1::CSINode>(Kind::CsiNode)
     };
     (storage v1 CsiStorageCapacity) => {
         check_kind::<k8s_openapi::api::storage::v1::CSIStorageCapacity>(Kind::CsiStorageCapacity)

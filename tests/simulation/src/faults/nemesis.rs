@@ -121,6 +121,7 @@ impl Nemesis {
                     Care::Restart => (now + CARE, Fault::Kill(name.clone())),
                     Care::NewDisk => (now + CARE, Fault::NewDisk(name.clone())),
                     Care::Damage(damage) => (now + CARE, Fault::Damage(name.clone(), damage)),
+                    Care::Reset => (now + CARE, Fault::PowerCut(name.clone())),
                     Care::SwitchOff => (Duration::MAX, Fault::PowerCut(name.clone())),
                 };
                 self.begin(sim, world, to, fault);

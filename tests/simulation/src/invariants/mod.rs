@@ -15,6 +15,7 @@ mod ended_containers;
 mod firings;
 mod gangs;
 mod keys;
+mod late_writes;
 mod linearizable;
 mod narrow_links;
 mod needless_loss;
@@ -58,6 +59,7 @@ type Check = fn(&Evidence, &Notes) -> Result<(), String>;
 
 /// Each with its name. Those that are worse when broken come first.
 const ALL: &[(&str, Check)] = &[
+    ("no late write reaches shared storage", late_writes::check),
     ("no fenced pod in two copies", copies::check),
     ("data goes only after its claim", volume_data::check),
     ("a volume is on one node", volume_nodes::check),

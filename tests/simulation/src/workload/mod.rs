@@ -19,6 +19,7 @@ pub(crate) mod quota;
 mod restore;
 mod services;
 mod settled;
+mod shared_storage;
 mod tasks;
 pub(crate) mod teams;
 pub(crate) mod webhooks;

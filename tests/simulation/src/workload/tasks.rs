@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::operator::{ANSWER_MAX, LOOK, Operator, all_vote};
 use super::{
     GUEST, autoscaler, branches, claims, custom_resources, devices, keys, large_objects, manifests,
-    node_names, pipeline, queue, quota, services, teams, webhooks,
+    node_names, pipeline, queue, quota, services, shared_storage, teams, webhooks,
 };
 use crate::faults::{Change, FaultKind, Jump, Plan};
 use crate::rare_paths::RarePath;
@@ -62,7 +62,9 @@ fn workload_of(feature: Feature, operator: &Operator) -> Option<LocalBoxFuture<'
         Feature::Webhooks => webhooks::run_reviewed_jobs(operator).boxed_local(),
         Feature::Autoscalers => autoscaler::autoscale(operator).boxed_local(),
         Feature::NodeNames => node_names::name_and_taint_nodes(operator).boxed_local(),
+        Feature::SharedStorage => shared_storage::move_writer(operator).boxed_local(),
         Feature::Jobs
+        | Feature::Watchdogs
         | Feature::Rollouts
         | Feature::CronJobs
         | Feature::Priorities

@@ -90,6 +90,10 @@ impl Lives {
         lives[life].end = Some((at, exit_code));
     }
 
+    pub(super) fn end_of(&self, life: usize) -> Option<Duration> {
+        self.0.lock()[life].end.map(|(at, _)| at)
+    }
+
     pub(crate) fn all(&self) -> Vec<Life> {
         self.0.lock().clone()
     }

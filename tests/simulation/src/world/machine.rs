@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bosun_host::{Disk, Entropy, Host, PeerIdentity};
 use bosun_host_testing::{Crash, SeededEntropy, SimulatedDisk, TaskWorkers};
+use bosun_runtime::volume_uses;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -17,6 +18,8 @@ use super::containers::Containers;
 use super::identity::{Identities, Identity};
 use super::network::{LostAnswer, SimulatedNetwork};
 use super::{DiskDamage, Links, Lives, Trace, Volumes};
+use crate::rare_paths::RarePath;
+use crate::settings::AGENT_DIRECTORY;
 
 /// The shortest and the longest sync of a disk that is well, in microseconds.
 const SYNC_MICROSECONDS: (u64, u64) = (200, 4_000);
@@ -32,6 +35,8 @@ pub(crate) enum Care {
     Damage(DiskDamage),
     /// It loses power for good.
     SwitchOff,
+    /// Its watchdog has expired, so it boots again.
+    Reset,
 }
 
 /// A machine. Clones are the same.
@@ -154,6 +159,23 @@ impl Machine {
         let entropy = SeededEntropy::new(self.seed ^ self.starts.load(Ordering::Relaxed) << 32);
         self.disk.crash(Crash::Random(&entropy));
         self.containers.lose_power(now);
+    }
+
+    /// Plays the supervisor at its last moment: it releases the volumes that the agent has recorded, or lets the watchdog expire.
+    pub(crate) fn check_watchdog(&self, now: Duration) {
+        if !self.containers.is_watchdog_due(now) {
+            return;
+        }
+        let uses =
+            volume_uses::read(&self.disk, Path::new(AGENT_DIRECTORY)).expect("the agent has written it");
+        if uses.iter().flatten().any(|used| used.watchdog_delay.is_some())
+            && !self.containers.flush_export(now)
+        {
+            self.trace.reach(RarePath::WatchdogReset);
+            // The call waits while the agent is down, and the watchdog does not.
+            self.containers.lose_power(now);
+            self.call_for(Care::Reset);
+        }
     }
 
     /// Has everything on the disk gone for good.

@@ -5,6 +5,7 @@
 mod clock;
 mod containers;
 mod disk_damage;
+mod export;
 mod identity;
 mod links;
 mod lives;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use bosun_host::WallTime;
 
 pub(crate) use disk_damage::DiskDamage;
+use export::Export;
 use identity::Identities;
 pub(crate) use identity::key_of;
 pub(crate) use links::{Impairment, Links};
@@ -30,6 +32,8 @@ pub(crate) use volumes::{VolumeData, Volumes};
 
 /// What each running container uses.
 pub(crate) const MEMORY_BYTES: u64 = 4 << 20;
+/// Where containers mount the clone of a volume.
+pub(crate) const CLONE_PATH: &str = "/clone";
 
 /// The simulated time since the beginning, the same on all machines. Outside of a machine it stands still at zero.
 pub(crate) fn elapsed() -> Duration {
@@ -53,7 +57,9 @@ pub(crate) struct World {
 impl World {
     /// Machines of these names, all well.
     pub(crate) fn new(seed: u64, names: impl IntoIterator<Item = String>, trace: Trace) -> Self {
-        let (links, lives, volumes) = (Links::new(seed, &trace), Lives::default(), Volumes::default());
+        let links = Links::new(seed, &trace);
+        let lives = Lives::default();
+        let volumes = Volumes::new(Export::new(&links, &lives));
         let identities = Identities::default();
         let machine = |name: String| {
             let machine = Machine::new(&name, seed, &links, &identities, &lives, &volumes, &trace);

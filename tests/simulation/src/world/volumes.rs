@@ -9,6 +9,8 @@ use std::time::Duration;
 use bosun_host::Disk;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::Export;
+
 /// The file in each volume that grows by a byte with each container that starts.
 const STARTS: &str = "starts";
 
@@ -33,11 +35,22 @@ impl VolumeData {
     }
 }
 
-/// The data of all volumes, by node and volume. Clones share it.
-#[derive(Clone, Default)]
-pub(crate) struct Volumes(Arc<Mutex<BTreeMap<(String, String), VolumeData>>>);
+/// The data of all volumes. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Volumes {
+    /// By node and volume.
+    local: Arc<Mutex<BTreeMap<(String, String), VolumeData>>>,
+    pub(crate) export: Export,
+}
 
 impl Volumes {
+    pub(super) fn new(export: Export) -> Self {
+        Self {
+            local: Arc::default(),
+            export,
+        }
+    }
+
     /// A container starts with the volume whose files are in this directory, and writes something. Returns the volume's
     /// name.
     pub(super) fn write(&self, node: &str, disk: &Arc<dyn Disk>, directory: &Path, now: Duration) -> String {
@@ -74,6 +87,6 @@ impl Volumes {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, String), VolumeData>> {
-        self.0.lock()
+        self.local.lock()
     }
 }

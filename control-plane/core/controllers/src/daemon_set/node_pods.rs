@@ -83,7 +83,11 @@ fn eligibility(snapshot: &Snapshot, spec: &PodSpec, need: ImageNeed, node: &Node
         return Eligibility::MustNotRun;
     }
     let has_taint = |effect: &str| {
-        let mut taints = node::spec(node).taints.iter();
+        // The node may need the pod of a CSI driver to release its volumes.
+        let mut taints = node::spec(node)
+            .taints
+            .iter()
+            .filter(|taint| !node::taints::is_until_released(taint));
         taints.any(|taint| taint.effect == effect && toleration::covering(&spec.tolerations, taint).is_none())
     };
     if has_taint("NoExecute") {

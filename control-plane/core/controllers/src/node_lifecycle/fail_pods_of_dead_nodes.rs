@@ -9,7 +9,7 @@ use bosun_core::admission::pod_status;
 use bosun_core::kinds::{node, pod};
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::{Node, Pod, PodCondition};
-use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_for_its_node};
+use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_for_its_node, watchdog};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
@@ -97,7 +97,7 @@ pub(super) fn outdated_while_all_silent<'a>(
 }
 
 fn is_past_pause_limit(pod: &Pod, lost_for: Duration) -> bool {
-    OnNodeLoss::of(pod).needs_lease() && lost_for >= delay(pod) + pause_limit(pod)
+    OnNodeLoss::of(pod).needs_lease() && lost_for >= delay(pod) + pause_limit(pod) + watchdog(pod)
 }
 
 /// Whether the node has pods that are replaced as soon as it is lost.
@@ -113,7 +113,7 @@ fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
         OnNodeLoss::Wait if node::is_signed_off(node) && pod::is_terminating(pod) => false,
         OnNodeLoss::Wait => !node::is_declared_off(node),
         OnNodeLoss::Pause | OnNodeLoss::Stop | OnNodeLoss::Keep => {
-            lost_for < delay(pod) && !node::is_declared_off(node)
+            lost_for < delay(pod) + watchdog(pod) && !node::is_declared_off(node)
         }
     }
 }

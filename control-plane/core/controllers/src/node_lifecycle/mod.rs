@@ -9,10 +9,11 @@ pub(crate) mod fail_pods_of_dead_nodes;
 
 use std::sync::Arc;
 
-use bosun_core::kinds::node;
+use bosun_core::kinds::{node, volume_holder};
 use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Change, Snapshot, Write};
+use bosun_core::volumes::holders;
 use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
@@ -44,11 +45,14 @@ impl Controller for NodeLifecycleController {
     }
 
     fn touched_by(&self, change: &Change, _snapshot: &Snapshot) -> Vec<Key> {
-        let is_node = change.key.kind == Kind::Node && change.new.is_some();
-        if is_node {
-            vec![change.key.clone()]
-        } else {
-            Vec::new()
+        match change.key.kind {
+            Kind::Node if change.new.is_some() => vec![change.key.clone()],
+            Kind::PersistentVolume => volume_holder::of_version(change.old.as_ref())
+                .iter()
+                .filter(|holder| holder.fenced)
+                .map(|holder| Key::new(Kind::Node, "", &holder.node))
+                .collect(),
+            _ => Vec::new(),
         }
     }
 
@@ -58,6 +62,10 @@ impl Controller for NodeLifecycleController {
         };
         let mut tainted = stored.as_ref().clone();
         node::taints::follow_conditions(&mut tainted, now);
+        if !holders::has_stale_mounts(snapshot, &key.name) {
+            let taints = &mut tainted.spec.get_or_insert_default().taints;
+            taints.retain(|taint| !node::taints::is_until_released(taint));
+        }
         if tainted == **stored {
             return Plan::default();
         }
@@ -80,7 +88,8 @@ pub fn recorded_health(node: &Node) -> NodeHealth {
 }
 
 /// Whether the state contradicts the node's health, because something was written later: the node joined, which makes
-/// it ready, and then sent no heartbeat, or a lost node got a pod or was declared off. Also true when the delay of a pod is over.
+/// it ready, and then sent no heartbeat, or a lost node got a pod or was declared off. Also true when the delay of a pod, or the
+/// time of a watchdog, is over.
 pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, finding: NodeFinding) -> bool {
     let Some(node) = snapshot.find::<Node>("", node_name) else {
         return false;
@@ -99,6 +108,7 @@ pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, finding: NodeFin
             node::gets_traffic(node)
                 || (node::is_declared_off(node) && node::unknown_pods::is_set(node))
                 || given_up(snapshot, node, lost_for).next().is_some()
+                || !holders::fences_of_lost_node(snapshot, node, lost_for).is_empty()
         }
     }
 }
@@ -128,21 +138,26 @@ pub fn note_delay(plan: &mut Plan, snapshot: &Snapshot, node_name: &str, why: &s
 /// What to write because of this finding; empty when that is written already.
 ///
 /// Each plan is a transaction. The first has the node with its conditions and taints, and as many of its pods as fit.
-/// The others have the remaining pods.
+/// The others have the remaining pods, and the volumes from which the node is fenced.
 pub fn plans(snapshot: &Snapshot, node_name: &str, finding: NodeFinding, now: Time) -> Vec<Plan> {
     let Some(stored) = snapshot.find::<Node>("", node_name) else {
         return Vec::new();
     };
-    let mut plan = node_plan(stored, finding, now);
+    let mut plan = node_plan(snapshot, stored, finding, now);
     let mut plans = Vec::new();
-    let pod_writes = match (finding.health, may_be_healthy(stored, finding)) {
+    let groups = match (finding.health, may_be_healthy(stored, finding)) {
         (NodeHealth::Reachable, _) | (NodeHealth::Unreachable, true) => Vec::new(),
         (NodeHealth::Unreachable, false) => writes_for_unreachable_node(snapshot, node_name, now),
         (NodeHealth::Lost, true) => writes_while_all_silent(snapshot, node_name, finding.lost_for, now),
-        (NodeHealth::Lost, false) => writes_for_lost_node(snapshot, stored, finding.lost_for, now),
+        (NodeHealth::Lost, false) => {
+            let mut groups = writes_for_lost_node(snapshot, stored, finding.lost_for, now);
+            let fences = holders::fences_of_lost_node(snapshot, stored, finding.lost_for);
+            groups.extend(fences.into_iter().map(|fence| vec![fence]));
+            groups
+        }
     };
     // The writes for one pod (itself and its Job's count) stay together.
-    for writes in pod_writes {
+    for writes in groups {
         if plan.writes.len() + writes.len() > PLAN_OBJECTS_MAX {
             plans.push(std::mem::take(&mut plan));
         }
@@ -153,13 +168,13 @@ pub fn plans(snapshot: &Snapshot, node_name: &str, finding: NodeFinding, now: Ti
     plans
 }
 
-fn node_plan(stored: &Arc<Node>, finding: NodeFinding, now: Time) -> Plan {
+fn node_plan(snapshot: &Snapshot, stored: &Arc<Node>, finding: NodeFinding, now: Time) -> Plan {
     let (mut changed, health) = (stored.as_ref().clone(), finding.health);
     let mut why = "the node stopped sending heartbeats";
     match health {
         // Only a join ends that. These are the last heartbeats of the agent.
         NodeHealth::Reachable if node::is_signed_off(stored) => {}
-        NodeHealth::Reachable => node::make_ready(&mut changed, now),
+        NodeHealth::Reachable => holders::make_ready(snapshot, &mut changed, now),
         NodeHealth::Unreachable | NodeHealth::Lost if may_be_healthy(stored, finding) => {
             why = ALL_SILENT;
             node::conditions::set_all_silent(&mut changed, why, now);

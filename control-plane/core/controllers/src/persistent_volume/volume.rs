@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use bosun_core::admission::deletion::{self, Propagation};
 use bosun_core::kinds::persistent_volume::{self, DELETE, DIRECTORY_FINALIZER, PROTECTION, RETAIN, phase};
-use bosun_core::kinds::{node, persistent_volume_claim};
+use bosun_core::kinds::{external_deletion, node, persistent_volume_claim};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::set_phase;
+use bosun_core::volumes::ephemeral;
+use bosun_core::volumes::holders::is_held;
+use bosun_core::volumes::{is_released, set_phase};
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
@@ -23,6 +25,10 @@ pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now
     {
         retain(&mut next, &reason, &mut plan);
     }
+    if external_deletion::breaks_promise(volume) {
+        let reason = format!("an earlier release has said that {DELETE} is treated like {RETAIN}");
+        retain(&mut next, &reason, &mut plan);
+    }
     if new_phase != persistent_volume::status(volume).phase {
         set_phase(&mut next, new_phase, now);
     }
@@ -33,14 +39,22 @@ pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now
         // From now on, nothing can stop the removal, so that agents may hear of it at any time.
         plan.writes
             .extend(deletion::begin(&next, Propagation::Background, None, now));
-    } else if is_ending && new_phase != phase::BOUND && !(wants_removal && has_node(snapshot, volume)) {
+    } else if is_ending
+        && new_phase != phase::BOUND
+        && !is_held(volume)
+        && !(wants_removal && has_node(snapshot, volume))
+    {
         if wants_removal {
             let message =
                 "its node does not exist any more; if the machine does, the directory is still there";
             plan.warn(&key, uid, "VolumeDirectoryKept", message);
         }
         let finalizers = [PROTECTION, DIRECTORY_FINALIZER];
-        plan.writes.push(deletion::without_finalizers(&next, &finalizers));
+        // The finalizers of a provisioner or an attacher may keep the volume for longer.
+        let mut left = volume.metadata().finalizers.iter();
+        if left.any(|name| finalizers.contains(&name.as_str())) || next != Object::from(volume.clone()) {
+            plan.writes.push(deletion::without_finalizers(&next, &finalizers));
+        }
     } else if next != Object::from(volume.clone()) {
         plan.writes.push(Write::replace(&volume.clone().into(), next));
     }
@@ -78,8 +92,8 @@ fn phase_of(snapshot: &Snapshot, volume: &PersistentVolume) -> &'static str {
     match claim.map(|claim| claim.uid.as_str()) {
         // Without a uid, it is reserved for a claim that has not got it yet.
         None | Some("") => phase::AVAILABLE,
-        Some(uid) if snapshot.by_uid(uid).is_some() => phase::BOUND,
-        Some(_) => phase::RELEASED,
+        Some(uid) if is_released(snapshot, volume, uid) => phase::RELEASED,
+        Some(_) => phase::BOUND,
     }
 }
 
@@ -114,7 +128,7 @@ fn why_lost(snapshot: &Snapshot, volume: &PersistentVolume) -> Option<String> {
     let name = persistent_volume::only_node(volume).unwrap_or_default();
     let node = snapshot.find::<Node>("", name);
     // Perhaps the claim was deleted so that its pod can run elsewhere, and the machine comes back with data that somebody misses.
-    let is_lost = node.is_none_or(|node| !node::is_ready(node));
+    let is_lost = node.is_none_or(|node| !node::is_ready(node)) && !ephemeral::is_directory(volume);
     is_lost.then(|| format!("node {name} was lost when the claim was deleted"))
 }
 

@@ -1,6 +1,6 @@
 //! Binds the pods of a gang in one transaction, or none of them. The gang has the turn of its first pod.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
@@ -116,6 +116,9 @@ impl<'a> Batch<'a> {
                 .iter()
                 .find_map(|it| self.take_overtaken(it.group, it.node_index))
             else {
+                if self.await_provisioners(asked_by, &assignments) {
+                    return GangState::Waiting;
+                }
                 return self.bind_gang(asked_by, pods, &assignments);
             };
             self.take_back(&assignments);
@@ -171,42 +174,95 @@ impl<'a> Batch<'a> {
         pods: &[&'a Arc<Pod>],
         assignments: &[Assignment<'a>],
     ) -> GangState {
-        // The pods have one template, so they have the same claims.
-        let Assignment {
-            pod,
-            group,
-            node_index,
-        } = assignments[0];
-        let mut plan = Plan {
-            writes: self.volumes_on(group, pod, node_index),
-            ..Plan::default()
-        };
-        if plan
-            .writes
-            .iter()
-            .all(|write| matches!(write, Write::Expect { .. }))
-        {
-            for assignment in assignments {
-                let of_pod = self.bind(*assignment);
-                plan.writes.extend(of_pod.writes);
-                plan.notes.extend(of_pod.notes);
-            }
-            self.record(asked_by, pod, plan);
-            return GangState::Starting;
+        if self.splits_volume(assignments) {
+            self.take_back(assignments);
+            let message = "The pods of a gang can share a ReadWriteOnce claim of a CSI driver only on one node: select one node, \
+                           or use ReadWriteMany.";
+            self.leave_waiting(asked_by, pods, message);
+            return GangState::Waiting;
         }
-        self.take_back(assignments);
-        if plan
-            .writes
-            .iter()
-            .any(|write| write.kind() == Kind::PersistentVolume)
-        {
-            // The claims get their volumes first, because these decide which nodes the other pods can have.
-            self.record(asked_by, pod, plan);
-        } else {
+        if self.bind_claims(asked_by, assignments) {
+            self.take_back(assignments);
+            return GangState::Waiting;
+        }
+        let Some(writes) = self.writes_of_claims(assignments) else {
+            self.take_back(assignments);
             let message =
                 "The pods of a gang cannot share a claim that is for one pod at a time (ReadWriteOncePod).";
             self.leave_waiting(asked_by, pods, message);
+            return GangState::Waiting;
+        };
+        let mut plan = Plan {
+            writes,
+            ..Plan::default()
+        };
+        for assignment in assignments {
+            let of_pod = self.bind(*assignment);
+            plan.writes.extend(of_pod.writes);
+            plan.notes.extend(of_pod.notes);
+            self.record_holder(*assignment, &mut plan);
         }
-        GangState::Waiting
+        self.record(asked_by, assignments[0].pod, plan);
+        GangState::Starting
+    }
+
+    /// Gives the claims their volumes before the pods get their nodes, because a shared volume decides which nodes the other pods can
+    /// have. Returns false if all claims have volumes.
+    fn bind_claims(&mut self, asked_by: usize, assignments: &[Assignment<'a>]) -> bool {
+        let mut changed = BTreeSet::new();
+        for &Assignment {
+            pod,
+            group,
+            node_index,
+        } in assignments
+        {
+            let writes = self.groups[group].requirements.volumes.writes(
+                pod,
+                self.node_infos[node_index].node,
+                self.now,
+            );
+            if writes.iter().any(|write| changed.contains(&write.key())) {
+                break;
+            }
+            if writes.iter().any(|write| write.kind() == Kind::PersistentVolume) {
+                changed.extend(
+                    writes
+                        .iter()
+                        .filter(|write| !matches!(write, Write::Expect { .. }))
+                        .map(Write::key),
+                );
+                let writes = self.volumes_on(group, pod, node_index);
+                self.record(
+                    asked_by,
+                    pod,
+                    Plan {
+                        writes,
+                        ..Plan::default()
+                    },
+                );
+            }
+        }
+        !changed.is_empty()
+    }
+
+    /// One write for each claim of the pods. `None` if two of them need the same claim for themselves.
+    fn writes_of_claims(&mut self, assignments: &[Assignment<'a>]) -> Option<Vec<Write>> {
+        let mut writes = BTreeMap::new();
+        for &Assignment {
+            pod,
+            group,
+            node_index,
+        } in assignments
+        {
+            for write in self.volumes_on(group, pod, node_index) {
+                if !matches!(
+                    writes.insert(write.key(), write),
+                    None | Some(Write::Expect { .. })
+                ) {
+                    return None;
+                }
+            }
+        }
+        Some(writes.into_values().collect())
     }
 }

@@ -3,9 +3,11 @@
 pub(crate) mod backfill;
 pub(crate) mod decisions;
 mod gangs;
+mod holders;
 mod outlook;
 pub(crate) mod placeholders;
 pub(crate) mod prefetch;
+mod provisioning;
 mod reservations;
 mod trial;
 
@@ -20,7 +22,7 @@ use bosun_core::kinds::{self, pod};
 use bosun_core::plan::Plan;
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::TakenBytes;
+use bosun_core::volumes::{TakenBytes, ephemeral};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -183,9 +185,12 @@ impl<'a> Batch<'a> {
                 node_index,
             };
             self.assign(assignment);
+            if self.await_provisioners(asked_by, &[assignment]) {
+                return;
+            }
             let mut plan = self.bind(assignment);
             plan.writes.extend(self.volumes_on(group, pod, node_index));
-            return self.record(asked_by, pod, plan);
+            return self.record_binding(asked_by, assignment, plan);
         }
         self.wait(asked_by, group, pod, nominated);
     }
@@ -219,6 +224,7 @@ impl<'a> Batch<'a> {
             return Vec::new();
         }
         let node_info = &self.node_infos[node_index];
+        volumes.take_slots(node_info.node, &mut self.taken_bytes);
         let new_bytes = volumes.new_bytes(node_info.node);
         if new_bytes > 0 {
             self.taken_bytes.add(self.snapshot, node_info.name(), new_bytes);
@@ -451,6 +457,8 @@ fn shares_spec(one: &Pod, other: &Pod) -> bool {
     specs.is_some_and(|(one, other)| one.is_same(other))
         // Requirements also follow from the namespace.
         && one.metadata().namespace == other.metadata().namespace
+        // Each pod has its own claims for such volumes.
+        && !ephemeral::is_in(one)
 }
 
 /// Why other pods rule the node out: by this pod's affinity and spread rules, or by their anti-affinity.

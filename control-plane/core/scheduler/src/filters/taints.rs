@@ -18,7 +18,11 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option
     let mut keeping_away = taints.filter(|taint| {
         taint.key != UNSCHEDULABLE && (taint.effect == "NoSchedule" || taint.effect == "NoExecute")
     });
-    let taint = keeping_away.find(|taint| !tolerates(requirements.tolerations, taint))?;
+    let taint = keeping_away.find(|taint| {
+        // The node may need the pod of a CSI driver to release its volumes.
+        let is_exempt = requirements.is_daemon && node::taints::is_until_released(taint);
+        !is_exempt && !tolerates(requirements.tolerations, taint)
+    })?;
     Some(format!("node(s) had untolerated taint {{{}: {}}}", taint.key, taint.value).into())
 }
 

@@ -4,6 +4,7 @@ use bosun_proto::core_v1::{Node, NodeCondition};
 use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION};
 use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::scalars::Time;
+use bosun_proto::volumes::VOLUMES_RELEASED;
 
 use crate::kinds::node;
 
@@ -106,6 +107,17 @@ pub fn set_shutting_down(node: &mut Node, reason: &str, now: Time) {
             ),
             now,
         );
+    }
+}
+
+/// Notes that the agent has released all volumes, if it says so with its sign-off. The next join removes the condition.
+pub fn set_volumes_released(node: &mut Node, said: &[NodeCondition], now: Time) {
+    let is_said = said
+        .iter()
+        .any(|said| said.r#type == VOLUMES_RELEASED && said.status == "True");
+    if is_said && node::is_signed_off(node) {
+        let told = (SIGNED_OFF, "the node's agent has released all volumes");
+        set(node, VOLUMES_RELEASED, "True", told, now);
     }
 }
 

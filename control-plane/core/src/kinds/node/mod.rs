@@ -13,7 +13,9 @@ use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
 use bosun_proto::network::{
     POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
 };
-use bosun_proto::node_loss::{CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
+use bosun_proto::node_loss::{
+    CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION,
+};
 use bosun_proto::pod_runtime::{
     BUILTIN_RUNTIME, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, MIXED_RUNTIME, NodeRuntime,
 };
@@ -69,7 +71,7 @@ impl Rules for Node {
         metadata::keep_annotations(
             self.metadata_mut(),
             stored.metadata(),
-            &[extended_resources::OF_AGENT],
+            &[extended_resources::OF_AGENT, WATCHDOG_ANNOTATION],
         );
         extended_resources::follow_capacity(self, stored);
         if offered_pod_cidr(stored).is_some() && spec(self).pod_cidr.is_empty() {
@@ -273,6 +275,27 @@ pub fn runs_processes(node: &Node) -> bool {
 /// Whether the node's agent follows `status.onNodeLoss` of pods. Agents of older versions do not.
 pub fn follows_node_loss_policies(node: &Node) -> bool {
     declares(node, NODE_LOSS_POLICIES)
+}
+
+/// Whether the node's agent makes clones, and finds the claims of `ephemeral` volumes. Agents of older versions do not.
+pub(crate) fn has_clones_and_ephemeral_volumes(node: &Node) -> bool {
+    declares(node, bosun_proto::volumes::CLONES_AND_EPHEMERAL_VOLUMES)
+}
+
+/// Whether the node's agent answers orders to release volumes. Agents of older versions do not.
+pub fn releases_volumes(node: &Node) -> bool {
+    declares(node, bosun_proto::volumes::RELEASES_VOLUMES)
+}
+
+/// Within how many seconds after the end of its lease the node has released its volumes or is reset; `None` without a watchdog.
+pub fn watchdog_seconds(node: &Node) -> Option<i32> {
+    let seconds = node
+        .metadata()
+        .annotations
+        .get(WATCHDOG_ANNOTATION)?
+        .parse()
+        .ok()?;
+    (seconds > 0 && releases_volumes(node)).then_some(seconds)
 }
 
 /// Whether the node is known to be able to pause a pod with this spec. Host processes need a PID namespace of their own for that.

@@ -12,6 +12,8 @@ const NETWORK_UNAVAILABLE: &str = "node.kubernetes.io/network-unavailable";
 pub const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// The taint of a cordoned node.
 pub const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
+/// The value of the taint [`OUT_OF_SERVICE`] of a node that was declared off, is back, and may have stale mounts.
+const RELEASING_VOLUMES: &str = "releasing-volumes";
 /// The conditions that keep new pods away while they are True, and their taints.
 const BY_CONDITION: [(&str, &str); 6] = [
     ("MemoryPressure", "node.kubernetes.io/memory-pressure"),
@@ -25,8 +27,11 @@ const BY_CONDITION: [(&str, &str); 6] = [
 
 /// Adds and removes these taints. In other NoExecute taints, only a missing `timeAdded` is filled in.
 pub fn follow_conditions(node: &mut Node, now: Time) {
+    let is_ready = node::is_ready(node);
     let wanted = wanted(node);
     let taints = &mut node.spec.get_or_insert_default().taints;
+    // On a silent node, the taint would say that the machine is off.
+    taints.retain(|taint| is_ready || !is_until_released(taint));
     taints.retain(|taint| !is_ours(taint) || wanted.contains(&(taint.key.as_str(), taint.effect.as_str())));
     // The time for which pods tolerate a taint counts from here.
     for taint in taints.iter_mut().filter(|taint| taint.effect == "NoExecute") {
@@ -56,6 +61,19 @@ pub fn declared_off() -> Taint {
         effect: "NoSchedule".into(),
         time_added: None,
     }
+}
+
+/// Turns the taint of [`declared_off`] into one that declares nothing, and stays until the node has released its volumes.
+pub(crate) fn keep_until_released(node: &mut Node) {
+    let taints = node.spec.iter_mut().flat_map(|spec| &mut spec.taints);
+    for taint in taints.filter(|taint| taint.key == OUT_OF_SERVICE && taint.value == DECLARED_OFF) {
+        taint.value = RELEASING_VOLUMES.into();
+    }
+}
+
+/// Whether the taint goes when its node has released its volumes.
+pub fn is_until_released(taint: &Taint) -> bool {
+    taint.key == OUT_OF_SERVICE && taint.value == RELEASING_VOLUMES
 }
 
 /// Whether a node with this taint evicts pods, stops them, or cannot start them.

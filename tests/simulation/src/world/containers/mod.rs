@@ -2,6 +2,7 @@
 //! agent, as a supervisor that outlives the agent would: they go on when the agent is killed, they end when the power
 //! is cut, and fenced ones are paused or end when their lease does, agent or not.
 
+mod clones;
 mod runtime;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,7 @@ use super::clock::Pace;
 use super::lives::Lives;
 use super::{Trace, Volumes};
 use crate::rare_paths::RarePath;
+use crate::settings::WATCHDOG_TIME;
 
 /// What runs on a machine. Clones are the same.
 #[derive(Clone)]
@@ -41,6 +43,7 @@ struct State {
     /// When the agent last extended the lease.
     leased_at: Duration,
     forgotten: Option<ContainerId>,
+    has_watchdog: bool,
 }
 
 struct Container {
@@ -126,6 +129,26 @@ impl Containers {
             }
         }
         state.lease = None;
+        self.volumes.export.lose_power(&self.node);
+    }
+
+    pub(crate) fn add_watchdog(&self) {
+        self.lock().has_watchdog = true;
+    }
+
+    /// Whether the node has a watchdog, and its time has passed since the end of the lease.
+    pub(super) fn is_watchdog_due(&self, now: Duration) -> bool {
+        let state = self.lock();
+        state.has_watchdog
+            && state
+                .lease
+                .is_some_and(|end| end + self.pace.truth(WATCHDOG_TIME) <= now)
+    }
+
+    /// Sends what the kernel has buffered for the export. False if its server is out of reach.
+    pub(super) fn flush_export(&self, now: Duration) -> bool {
+        self.settle_at(now);
+        self.volumes.export.flush(&self.node, now)
     }
 
     /// When a server last answered a heartbeat of the agent.

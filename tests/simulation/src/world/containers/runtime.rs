@@ -10,7 +10,7 @@ use bosun_host::Host;
 use bosun_runtime::{
     BuiltinImages, Cleanup, ContainerId, ContainerSpec, Ended, HostPathError, HostPathKind, Inventory,
     LEASE_EXPIRED, LogRequest, LogStream, Mount, MountSource, Preparation, PrepareError, Prepared, Recovery,
-    RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamError, Usage,
+    RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamError, Usage, VolumeCopy,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -18,14 +18,18 @@ use tokio::time::{Instant, sleep};
 
 use super::{Container, Containers, End, State};
 use crate::rare_paths::RarePath;
+use crate::settings::WATCHDOG_TIME;
+use crate::world::export::MOUNT_POINT;
 use crate::world::lives::Life;
 use crate::world::script::script;
-use crate::world::{MEMORY_BYTES, elapsed};
+use crate::world::{CLONE_PATH, MEMORY_BYTES, elapsed};
 
 /// How long a container takes to end when it is asked to.
 const CLEAN_UP: Duration = Duration::from_millis(60);
 /// How long an agent's first pull takes. Later ones only ask the registry, in a tenth of that.
 const PULL: Duration = Duration::from_millis(300);
+/// How long a flush takes if the NFS server answers: longer than the start of a pod on another node.
+const FLUSH: Duration = Duration::from_millis(300);
 
 /// What an agent sees of the containers.
 pub(crate) struct PlayedRuntime {
@@ -49,13 +53,16 @@ impl PlayedRuntime {
         }
     }
 
-    /// Writes into the volumes of a container that starts, and returns their names. The only other mounts are name files.
+    /// Writes into the local volumes of a container that starts, and returns their names. Other mounts are the export and name files.
     fn use_volumes(&self, mounts: &[Mount], now: Duration) -> Vec<String> {
         let Containers { node, volumes, .. } = &self.containers;
-        let directories = mounts.iter().filter_map(|mount| match &mount.source {
-            MountSource::Host { path, kind } => (*kind != HostPathKind::File).then(|| Path::new(path)),
-            MountSource::Volume { .. } => None,
-        });
+        let directories = mounts
+            .iter()
+            .filter(|mount| !is_export(mount) && mount.path != CLONE_PATH)
+            .filter_map(|mount| match &mount.source {
+                MountSource::Host { path, kind } => (*kind != HostPathKind::File).then(|| Path::new(path)),
+                MountSource::Volume { .. } => None,
+            });
         directories
             .map(|directory| volumes.write(node, &self.host.disk, directory, now))
             .collect()
@@ -121,6 +128,10 @@ impl PlayedRuntime {
     }
 }
 
+fn is_export(mount: &Mount) -> bool {
+    matches!(&mount.source, MountSource::Host { path, .. } if path == MOUNT_POINT)
+}
+
 fn drop_pod(state: &mut State, pod_uid: &Arc<str>) {
     state.containers.retain(|id, container| {
         let of_pod = id.pod_uid == *pod_uid;
@@ -180,6 +191,9 @@ impl Runtime for PlayedRuntime {
     }
 
     fn check_host_path(&self, path: &Path, _: HostPathKind) -> Result<(), HostPathError> {
+        if path == Path::new(MOUNT_POINT) {
+            return Ok(());
+        }
         let listed = self.host.disk.list(path);
         listed
             .map(drop)
@@ -225,12 +239,20 @@ impl Runtime for PlayedRuntime {
         };
         match (refused, script) {
             (None, Some((time, exit_code))) => {
+                self.check_clone(&mounts);
                 let volumes = self.use_volumes(&mounts, now);
                 let life = Life::begin(&self.containers.node, &id, &environment, volumes, now);
                 self.containers
                     .trace
                     .note(&self.containers.node, &format!("starts {id}"), &[]);
-                container.began = Some((now, self.containers.lives.begun(life)));
+                let life = self.containers.lives.begun(life);
+                if mounts.iter().any(is_export) {
+                    self.containers
+                        .volumes
+                        .export
+                        .add_writer(&self.containers.node, life);
+                }
+                container.began = Some((now, life));
                 container.due = time.map(|time| End {
                     at: now + time,
                     exit_code,
@@ -278,6 +300,23 @@ impl Runtime for PlayedRuntime {
         }
     }
 
+    fn mounted_export(&self, _source: &str) -> Option<String> {
+        Some(MOUNT_POINT.to_owned())
+    }
+
+    async fn flush_export(&self, _path: &Path) -> std::io::Result<()> {
+        loop {
+            sleep(FLUSH).await;
+            if self.containers.flush_export(elapsed()) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn watchdog_time(&self) -> Option<Duration> {
+        self.containers.lock().has_watchdog.then_some(WATCHDOG_TIME)
+    }
+
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
         let now = elapsed();
         let mut state = self.containers.lock();
@@ -304,6 +343,10 @@ impl Runtime for PlayedRuntime {
             container.due = Some(end);
         }
         self.containers.changed.notify_one();
+    }
+
+    async fn copy_volume(&self, request: VolumeCopy) -> Result<(), String> {
+        self.play_copy(&request).await.map_err(|error| error.to_string())
     }
 
     fn clean_up(&self, what: Cleanup) {

@@ -5,7 +5,7 @@ use bosun_core::kinds::{node, pod};
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::Write;
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{Node, Pod};
+use bosun_proto::core_v1::Node;
 use bosun_proto::node_loss::{NODE_LOST, ON_NODE_LOSS_ANNOTATION};
 use bosun_proto::{Key, Kind, Object, Resource};
 

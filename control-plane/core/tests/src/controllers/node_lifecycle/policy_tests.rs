@@ -20,6 +20,8 @@ use crate::Fixture;
 
 #[path = "all_silent_tests.rs"]
 mod all_silent;
+#[path = "holder_tests.rs"]
+mod holders;
 
 /// One node, a local claim, and a claim of an NFS export.
 fn cluster() -> Fixture {
@@ -143,8 +145,8 @@ fn annotations_decide_and_without_them_the_owner_and_the_volumes() {
         (replica_set(&plain(&[])), "keep 0 0"),
         (bare(&plain(&[LOCAL])), "wait 0 0"),
         (replica_set(&plain(&[LOCAL])), "wait 0 0"),
-        (bare(&plain(&[NFS])), "stop 0 0"),
-        (bare(&plain(&[LOCAL, NFS])), "stop 0 0"),
+        (bare(&plain(&[NFS])), "wait 0 0"),
+        (bare(&plain(&[LOCAL, NFS])), "wait 0 0"),
         (bare(&plain(&["nfs: {server: s, path: /}"])), "stop 0 0"),
         (
             bare(&plain(&["nfs: {server: s, path: /, readOnly: true}"])),

@@ -12,11 +12,14 @@ use crate::host_names;
 use crate::options::{ParsedInvitation, invitation_parser};
 use crate::signals::Stop;
 use anyhow::{Context as _, Result};
-use bosun_node_agent::{Config, NetworkMode, PODS_DEFAULT, ResourceOption, ShutdownMode};
+use bosun_node_agent::{
+    Config, KUBELET_DIRECTORY_DEFAULT, NetworkMode, PODS_DEFAULT, ResourceOption, ShutdownMode,
+};
 use bosun_proto::core_v1::Taint;
 use bosun_proto::network::TUNNEL_PORT;
 use bosun_runtime::supervisor::Lifetime;
 use clap::{Args as ClapArgs, ValueEnum};
+use rustix::process::getuid;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -38,6 +41,9 @@ pub(crate) struct Args {
     /// Where records and output are kept [default: $XDG_DATA_HOME/bosun/agent or ~/.local/share/bosun/agent]
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
+    /// The directory that the agent shares with CSI drivers, which need root. Each agent or kubelet on a machine needs its own
+    #[arg(long, value_name = "DIRECTORY", default_value = KUBELET_DIRECTORY_DEFAULT)]
+    kubelet_dir: PathBuf,
     /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
     /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
     /// =SOCKET
@@ -85,6 +91,10 @@ pub(crate) struct Args {
     /// that dies in another way always leaves them
     #[arg(long)]
     keep_pods: bool,
+    /// Let this device, such as /dev/watchdog, reset the machine if the node is cut off and cannot release its volumes. Pods with a
+    /// single-writer claim on shared storage can then move to another node by themselves
+    #[arg(long, value_name = "DEVICE", value_parser = parse_device)]
+    watchdog: Option<String>,
     #[command(flatten)]
     limit: ShutdownLimit,
 }
@@ -126,6 +136,9 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     }
     config.insecure_plaintext = args.insecure_plaintext;
     config.address = args.address;
+    config.kubelet_directory = getuid()
+        .is_root()
+        .then_some(std::path::absolute(args.kubelet_dir)?);
     config.allows_wider_routes = args.allow_wider_routes;
     config.network = match args.network {
         Network::Auto => NetworkMode::Routed {
@@ -147,7 +160,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let kind = runtime::resolve(&context.host, &data_directory, args.runtime).await?;
     let runtime = runtime::supervised(&context.host, &data_directory, &kind, Lifetime::TheirOwn, images);
     let stop = Stop::listen();
-    let agent = bosun_node_agent::run_supervised(config, host, runtime);
+    let agent = bosun_node_agent::run_supervised(config, host, runtime.with_watchdog(args.watchdog));
     let stopping = async {
         stop.requested().await;
         if args.keep_pods && !machine_shuts_down().await {
@@ -179,6 +192,14 @@ fn hostname() -> Result<String> {
         return Err(UsageError::new("the machine has no name; give one with --node-name").into());
     }
     Ok(name)
+}
+
+fn parse_device(text: &str) -> Result<String, String> {
+    if text.starts_with('/') {
+        Ok(text.to_owned())
+    } else {
+        Err("write an absolute path, for example /dev/watchdog".to_owned())
+    }
 }
 
 fn parse_label(text: &str) -> Result<(String, String), String> {

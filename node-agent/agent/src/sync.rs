@@ -10,7 +10,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_runtime::{ContainerId, Inventory, RunState, RuntimeEvent};
 
-use crate::pod::{Cause, Phase, PodRecord, forgotten_record, lifecycle, new_record};
+use crate::pod::{Cause, ContainerRecord, Phase, PodRecord, forgotten_record, lifecycle, new_record};
 
 /// All pods of the agent.
 #[derive(Debug, Default)]
@@ -90,6 +90,14 @@ impl Pods {
     /// Whether a pod has containers, or may start some.
     pub fn may_run(&self, uid: &str) -> bool {
         self.recovered.contains_key(uid) || self.records.get(uid).is_some_and(|record| !record.stopped)
+    }
+
+    /// Whether a container of a pod runs, is paused or is starting.
+    pub fn has_live_containers(&self, uid: &str) -> bool {
+        let mut recovered = self.recovered.get(uid).into_iter().flatten();
+        let record = self.records.get(uid);
+        recovered.any(|(_, state)| state.is_alive())
+            || record.is_some_and(|record| record.containers.iter().any(ContainerRecord::is_alive))
     }
 
     /// Handles an event of a pod that has no record or has stopped. The container need not be in the inventory: an engine may

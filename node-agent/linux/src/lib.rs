@@ -12,6 +12,7 @@ mod readable;
 mod signal;
 mod tun;
 mod unshare;
+pub mod watchdog;
 
 pub use self::filters::{BpfInstruction, attach_device_program, load_seccomp_filter};
 pub use self::fork::{Forked, fork_sibling};

@@ -22,6 +22,12 @@ pub(crate) trait Backend: Runtime + Clone {
     /// Whether no container runs or is starting.
     fn is_idle(&self) -> bool;
 
+    /// Whether a container of this pod runs or is starting.
+    fn runs_pod(&self, pod_uid: &str) -> bool;
+
+    /// The end of the lease as a time since boot, if there has been a lease.
+    fn lease_end(&self) -> Option<Duration>;
+
     /// [`Runtime::extend_lease`] with a time since boot, which means the same in every process.
     fn extend_lease_since_boot(&self, until: Duration);
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bosun_images::{PullProgress, Store};
 use tokio::sync::mpsc;
@@ -33,6 +34,19 @@ pub enum Cleanup {
     UnusedImages,
 }
 
+/// A request to copy the directory of a volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeCopy {
+    /// The directory to copy.
+    pub source: PathBuf,
+    /// The directory to create. Its parent exists, and no container can reach that.
+    pub target: PathBuf,
+    /// The containers that may write to the source, also those that are starting. The caller starts no others meanwhile.
+    pub writers: Vec<ContainerId>,
+    /// The copy fails if the writers would stay frozen for longer.
+    pub freeze_limit: Duration,
+}
+
 /// Runs containers. No call waits for a container to start or to end: that is reported by [`RuntimeEvent`]s.
 ///
 /// There is a method for each thing that the agent cannot do itself:
@@ -42,6 +56,8 @@ pub enum Cleanup {
 /// | run a container | [`recover`](Self::recover), [`prepare`](Self::prepare), [`check_host_path`](Self::check_host_path), [`start`](Self::start), [`signal`](Self::signal), [`clean_up`](Self::clean_up), [`stop_all`](Self::stop_all) |
 /// | get images without an engine | [`pull_progress`](Self::pull_progress), [`image_store`](Self::image_store) |
 /// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
+/// | hand a volume over to another node | [`mounted_export`](Self::mounted_export), [`flush_export`](Self::flush_export), [`watchdog_time`](Self::watchdog_time) |
+/// | clone a volume | [`copy_volume`](Self::copy_volume) |
 /// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
 /// | say which pods may run here | [`pod_isolation`](Self::pod_isolation) |
 /// | notice that the node is in trouble | [`usage`](Self::usage), [`disk_usage`](Self::disk_usage), [`problem`](Self::problem) |
@@ -104,6 +120,29 @@ pub trait Runtime: Send + Sync + 'static {
     /// Lets a paused container go on; `Started` follows. `lease_end` is the end of the lease under which the agent has found that the
     /// pod was not replaced. Does nothing from then on, even if the runtime has a later lease: the request may have been delayed.
     fn resume(&self, _id: &ContainerId, _lease_end: Instant) {}
+
+    /// Where the runtime itself provides the NFS export `SERVER:PATH`. `None` if the agent has to mount it.
+    fn mounted_export(&self, _source: &str) -> Option<String> {
+        None
+    }
+
+    /// Waits until the server of the NFS export at `path` has all that ended containers have written. Takes as long as the server does
+    /// not answer.
+    fn flush_export(&self, _path: &Path) -> impl Future<Output = std::io::Result<()>> + Send {
+        std::future::ready(Err(std::io::ErrorKind::Unsupported.into()))
+    }
+
+    /// With a watchdog: at most this long after the end of the lease and a pod's delay, the pod's [volumes](crate::volume_uses) are
+    /// released or the machine is reset. Known after [`recover`](Self::recover).
+    fn watchdog_time(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Freezes the writers, copies the directory, thaws them and syncs the copy. The runtime thaws also if the future is dropped or the
+    /// agent dies, but never ends a pause by that. Commands and stop signals wait for the thaw. The error is for users.
+    fn copy_volume(&self, _request: VolumeCopy) -> impl Future<Output = Result<(), String>> + Send {
+        std::future::ready(Err("the node's runtime cannot copy volumes".to_owned()))
+    }
 
     /// Removes what is not needed any more: volumes, output, sandboxes, images. If containers of a pod still run, its
     /// things are removed when those have ended.

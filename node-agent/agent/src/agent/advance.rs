@@ -34,6 +34,12 @@ impl<R: Runtime> Agent<R> {
         self.log_uploads.take(record, &self.node.name);
         record.choose_image(&self.node, self.image_marks.contains(uid), now);
         record.held = self.network.holds(&mut self.node, record) || is_held;
+        let volumes_retry_at = self
+            .record_volume_uses(uid, now)
+            .or(self.request_csi_volumes(uid, now));
+        let Some(record) = self.pods.records.get_mut(uid) else {
+            return;
+        };
         record.after_pause = match resume_until {
             _ if self.after_restore.kills_paused => AfterPause::Kill,
             Some(_) => AfterPause::Resume,
@@ -41,12 +47,13 @@ impl<R: Runtime> Agent<R> {
         };
         let mut advance = lifecycle::advance(record, &self.node, now);
         advance.notes.extend(record.advise_image(&self.node, now));
-        if let Some(time) = devices_retry_at.filter(|_| !record.stopped) {
+        if let Some(time) = devices_retry_at.or(volumes_retry_at).filter(|_| !record.stopped) {
             advance.requeue_no_later_than(time);
         }
         if record.waits_for_something() {
             let exports = exports_for(&record.pod, &self.node.settings);
-            self.claimed_volumes.mount(exports, &mut self.request_tasks);
+            self.claimed_volumes
+                .mount(exports, &*self.runtime, &mut self.request_tasks);
         }
         self.carry_out(uid, advance, resume_until, now);
     }

@@ -59,7 +59,7 @@ impl<R: Runtime> Agent<R> {
             .records
             .values()
             .any(|record| OnNodeLoss::of(&record.pod).needs_lease());
-        let is_needed = has_fenced || self.pods.has_recovered();
+        let is_needed = has_fenced || self.pods.has_recovered() || self.held_volumes.needs_lease();
         self.is_lease_needed
             .send_if_modified(|flag| replace(flag, is_needed) != is_needed);
         let mut to_advance = BTreeSet::new();
@@ -107,7 +107,10 @@ impl<R: Runtime> Agent<R> {
     /// Whether none of the pod's containers may start now.
     pub(super) fn holds(&self, pod: &Pod) -> bool {
         let lacks_lease = OnNodeLoss::of(pod).needs_lease() && !self.fencing.may_start();
-        lacks_lease || self.stops_pods() || (self.node.holds_fenced && is_fenced(pod))
+        lacks_lease
+            || self.stops_pods()
+            || self.is_held_by_clone(pod)
+            || (self.node.holds_fenced && is_fenced(pod))
     }
 
     /// Without a lease, servers are asked whether the paused pods were replaced.

@@ -4,9 +4,12 @@
 mod advance;
 mod after_restore;
 mod claimed_volumes;
+mod clones;
+mod csi;
 mod devices;
 mod disk_checks;
 mod eviction;
+mod held_volumes;
 mod image_marks;
 mod lease_check;
 mod requeue;
@@ -30,7 +33,9 @@ use tokio::time::sleep;
 
 use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
+use self::csi::Csi;
 use self::disk_checks::{DiskCheck, DiskChecks};
+use self::held_volumes::HeldVolumes;
 use self::image_marks::ImageMarks;
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
@@ -66,6 +71,8 @@ struct Agent<R> {
     log_uploads: LogUploads<R>,
     volumes: VolumeWriter,
     claimed_volumes: ClaimedVolumes,
+    held_volumes: HeldVolumes,
+    csi: Csi,
     disk_checks: DiskChecks,
     image_marks: ImageMarks,
     network: Network,
@@ -114,6 +121,7 @@ enum Input {
     Shortage(Shortage),
     DiskCheck(DiskCheck),
     Directory(DirectoryResult),
+    Csi(bosun_csi::Change),
     Timer,
     Lease,
     Shutdown,
@@ -143,6 +151,8 @@ impl<R: Runtime> Agent<R> {
                 Some(done) = acknowledged.recv() => Input::Acknowledged(done),
                 Some(shortage) = shortages.recv() => Input::Shortage(shortage),
                 Some(result) = self.claimed_volumes.results.recv() => Input::Directory(result),
+                () = self.held_volumes.flushes.next() => Input::Timer,
+                change = self.csi.changed() => Input::Csi(change),
                 () = self.network.next(&self.node) => Input::Timer,
                 check = self.disk_checks.next() => Input::DiskCheck(check),
                 changed = self.lease.changed() => {
@@ -190,10 +200,13 @@ impl<R: Runtime> Agent<R> {
         {
             self.requeue.set(&uid, Some(now));
         }
-        if self.after_restore.take_report(&self.pods) {
+        self.advance_csi_volumes();
+        self.release_volumes();
+        if !self.is_releasing_volumes() && self.after_restore.take_report(&self.pods) {
             self.outbox.put_surplus_stopped();
         }
         self.remove_volumes();
+        self.begin_clone();
         self.remove_old_outputs(now);
         while self.request_tasks.try_join_next().is_some() {}
     }
@@ -203,55 +216,7 @@ impl<R: Runtime> Agent<R> {
         let changes = match input {
             Input::Runtime(event) => return self.handle_event(&event, now),
             Input::TaskResult(result) => return self.handle_task_result(result, now),
-            Input::Server(ServerMessage::Opened { number, address }) => {
-                self.session = number;
-                self.node.address = address.to_string();
-                self.fencing.opened();
-                self.node.settings.session_opened();
-                self.claimed_volumes.session_opened();
-                self.pods.session_opened();
-                self.network.session_opened();
-                if self.stops_pods() {
-                    self.report_shutdown(STOPPING_PODS);
-                }
-                return BTreeSet::new();
-            }
-            Input::Server(ServerMessage::OpenLogs(open)) => {
-                self.open_logs(open, now);
-                return BTreeSet::new();
-            }
-            Input::Server(ServerMessage::OpenDialogue(open)) => {
-                self.open_stream(open);
-                return BTreeSet::new();
-            }
-            Input::Server(ServerMessage::Images(wanted)) => return self.handle_images(wanted),
-            Input::Server(ServerMessage::OpenArchive(open)) => return self.open_archive(open),
-            Input::Server(ServerMessage::Settings(settings)) => return self.handle_settings(settings),
-            Input::Server(ServerMessage::Network(changes)) => {
-                self.network.receive(&mut self.node, changes);
-                return BTreeSet::new();
-            }
-            Input::Server(ServerMessage::RemoveVolumes(removals)) => {
-                self.note_removals(removals.volumes);
-                return BTreeSet::new();
-            }
-            Input::Server(ServerMessage::FullSet(part)) => {
-                self.node.holds_fenced = part.hold_fenced;
-                self.node.priority_without_class = part.priority_without_class;
-                self.after_restore.note(&part);
-                if part.complete {
-                    self.fencing.completed(self.session);
-                    self.node.settings.session_complete();
-                    self.network.session_complete();
-                }
-                self.pods.full_set(part, now)
-            }
-            Input::Server(ServerMessage::Assignments(assignments)) => {
-                self.node.settings.forget_tokens(&assignments.removed_uids);
-                self.node.priority_without_class = assignments.priority_without_class;
-                self.pods.assignments(assignments, now)
-            }
-            Input::Server(ServerMessage::Replaced(uids)) => self.pods.replaced(uids, now),
+            Input::Server(message) => return self.handle_message(message, now),
             Input::Acknowledged(Acknowledged { stopped, unknown }) => {
                 for uid in &stopped {
                     if self.pods.end_acknowledged(uid, now) {
@@ -266,8 +231,70 @@ impl<R: Runtime> Agent<R> {
             Input::Shortage(shortage) => return self.handle_shortage(&shortage, now),
             Input::DiskCheck(check) => return self.handle_disk_check(check, now),
             Input::Directory(result) => return self.handle_directory_result(result),
+            Input::Csi(change) => return self.handle_csi_change(change),
             Input::Shutdown => return self.handle_shutdown(now),
             Input::Timer | Input::Lease => return BTreeSet::new(),
+        };
+        self.apply(changes)
+    }
+
+    fn handle_message(&mut self, message: ServerMessage, now: WallTime) -> BTreeSet<Arc<str>> {
+        let changes = match message {
+            ServerMessage::Opened { number, address } => {
+                self.session = number;
+                self.node.address = address.to_string();
+                self.fencing.opened();
+                self.node.settings.session_opened();
+                self.claimed_volumes.session_opened();
+                self.forget_release_orders();
+                self.report_csi_drivers();
+                self.pods.session_opened();
+                self.network.session_opened();
+                if self.stops_pods() {
+                    self.report_shutdown(STOPPING_PODS);
+                }
+                return BTreeSet::new();
+            }
+            ServerMessage::OpenLogs(open) => {
+                self.open_logs(open, now);
+                return BTreeSet::new();
+            }
+            ServerMessage::OpenDialogue(open) => {
+                self.open_stream(open);
+                return BTreeSet::new();
+            }
+            ServerMessage::Images(wanted) => return self.handle_images(wanted),
+            ServerMessage::OpenArchive(open) => return self.open_archive(open),
+            ServerMessage::Settings(settings) => return self.handle_settings(settings),
+            ServerMessage::Network(changes) => {
+                self.network.receive(&mut self.node, changes);
+                return BTreeSet::new();
+            }
+            ServerMessage::RemoveVolumes(removals) => {
+                self.note_removals(removals.volumes);
+                return BTreeSet::new();
+            }
+            ServerMessage::ReleaseVolumes(release) => {
+                self.note_release_orders(&release.orders);
+                return BTreeSet::new();
+            }
+            ServerMessage::FullSet(part) => {
+                self.node.holds_fenced = part.hold_fenced;
+                self.node.priority_without_class = part.priority_without_class;
+                self.after_restore.note(&part);
+                if part.complete {
+                    self.fencing.completed(self.session);
+                    self.node.settings.session_complete();
+                    self.network.session_complete();
+                }
+                self.pods.full_set(part, now)
+            }
+            ServerMessage::Assignments(assignments) => {
+                self.node.settings.forget_tokens(&assignments.removed_uids);
+                self.node.priority_without_class = assignments.priority_without_class;
+                self.pods.assignments(assignments, now)
+            }
+            ServerMessage::Replaced(uids) => self.pods.replaced(uids, now),
         };
         self.apply(changes)
     }

@@ -27,10 +27,12 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::config::Config;
 use crate::pod::testing::pod;
+use crate::shutdown::Shutdown;
 
 mod fencing_tests;
 mod hedging_tests;
 mod pause_tests;
+mod release_tests;
 mod takeover_tests;
 
 const STATE_VERSION: u64 = 17;
@@ -55,6 +57,15 @@ struct Script {
     /// leader.
     no_leader: BTreeMap<u64, Option<u64>>,
     assigned: Vec<Pod>,
+    /// What a session sends before and after its full set.
+    before_pods: Option<Event>,
+    after_pods: Option<Event>,
+    nfs_answers: bool,
+    /// The numbers of the answered orders to release volumes.
+    released: Vec<u64>,
+    /// The reason of each condition, as last reported.
+    conditions: BTreeMap<String, String>,
+    shutdown: Shutdown,
     /// What full sets say about a restore.
     is_restored: bool,
     has_stopped_surplus: bool,
@@ -179,12 +190,22 @@ impl NodeAgents for Server {
             hold_fenced: is_restored,
             priority_without_class: None,
         };
-        let event = SessionEvent {
-            sequence: 1,
-            event: Some(Event::FullSet(set)),
-            state_version: STATE_VERSION,
-        };
-        let stream = tokio_stream::once(Ok(event)).chain(tokio_stream::pending());
+        let script = self.require_lead()?;
+        let events = [
+            script.before_pods.clone(),
+            Some(Event::FullSet(set)),
+            script.after_pods.clone(),
+        ];
+        let events = events
+            .into_iter()
+            .flatten()
+            .zip(1..)
+            .map(|(event, sequence)| SessionEvent {
+                sequence,
+                event: Some(event),
+                state_version: STATE_VERSION,
+            });
+        let stream = tokio_stream::iter(events.map(Ok)).chain(tokio_stream::pending());
         Ok(Response::new(Box::pin(stream)))
     }
 
@@ -228,6 +249,12 @@ impl NodeAgents for Server {
         let mut script = self.require_lead()?;
         let report = request.into_inner();
         script.has_stopped_surplus |= report.surplus_stopped;
+        script
+            .released
+            .extend(report.released_volumes.iter().map(|volume| volume.number));
+        for condition in report.conditions {
+            script.conditions.insert(condition.r#type, condition.reason);
+        }
         for pod in report.pods {
             assert_eq!(report.state_version, STATE_VERSION);
             let status = pod.status.unwrap();
@@ -323,6 +350,22 @@ impl Runtime for Instantly {
         });
     }
 
+    fn mounted_export(&self, source: &str) -> Option<String> {
+        Some(source.to_owned())
+    }
+
+    async fn flush_export(&self, path: &std::path::Path) -> std::io::Result<()> {
+        let mut script = self.script.lock().unwrap();
+        script
+            .asked
+            .push((Instant::now(), format!("flush {}", path.display())));
+        if script.nfs_answers {
+            Ok(())
+        } else {
+            Err(std::io::ErrorKind::TimedOut.into())
+        }
+    }
+
     fn clean_up(&self, _: Cleanup) {}
 
     async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
@@ -364,6 +407,12 @@ fn spawn_rig_with(seed: u64) -> Shared {
         stream_delay: Duration::ZERO,
         no_leader: BTreeMap::from([(1, None), (2, None), (3, None)]),
         assigned: vec![make("fenced", "stop"), make("kept", "keep")],
+        before_pods: None,
+        after_pods: None,
+        nfs_answers: false,
+        released: Vec::new(),
+        conditions: BTreeMap::new(),
+        shutdown: Shutdown::default(),
         is_restored: false,
         has_stopped_surplus: false,
         replaced: Vec::new(),
@@ -403,6 +452,7 @@ fn spawn_rig_with(seed: u64) -> Shared {
     };
     let config = Config {
         insecure_plaintext: true,
+        shutdown: script.lock().unwrap().shutdown.clone(),
         ..Config::new("node-1", vec!["one:1".to_owned()], "/data")
     };
     tokio::spawn(async move { run(config, host, runtime).await.unwrap() });

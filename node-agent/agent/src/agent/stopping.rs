@@ -10,6 +10,7 @@ use bosun_host::{Disk, WallTime};
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::NodeCondition;
 use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
+use bosun_proto::volumes::VOLUMES_RELEASED;
 use bosun_runtime::{Inventory, RunState, Runtime, RuntimeEvent};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -61,6 +62,15 @@ pub(super) fn mark_stopped(disk: &dyn Disk, data_directory: &Path, inventory: &m
     }
 }
 
+fn true_condition(kind: &str, reason: &str) -> NodeCondition {
+    NodeCondition {
+        r#type: kind.to_owned(),
+        status: "True".to_owned(),
+        reason: reason.to_owned(),
+        ..NodeCondition::default()
+    }
+}
+
 impl<R: Runtime> Agent<R> {
     /// Takes in a request to shut down. Returns the pods to advance.
     pub(super) fn handle_shutdown(&mut self, now: WallTime) -> BTreeSet<Arc<str>> {
@@ -81,10 +91,15 @@ impl<R: Runtime> Agent<R> {
     }
 
     fn stop_every_pod(&mut self, now: WallTime) -> BTreeSet<Arc<str>> {
-        for record in self.pods.records.values_mut() {
-            shutdown::stop(record, &self.node, now);
+        let uids: BTreeSet<Arc<str>> = self.pods.records.keys().cloned().collect();
+        for uid in &uids {
+            if !self.is_needed_to_unmount(uid)
+                && let Some(record) = self.pods.records.get_mut(uid)
+            {
+                shutdown::stop(record, &self.node, now);
+            }
         }
-        self.pods.records.keys().cloned().collect()
+        uids
     }
 
     /// Stops a pod with containers if the agent shuts down. Pods that arrive meanwhile only wait: if they failed at once, older servers
@@ -92,6 +107,7 @@ impl<R: Runtime> Agent<R> {
     pub(super) fn stop_for_shutdown(&mut self, uid: &str, now: WallTime) {
         let stop = match self.stopping.mode {
             None | Some(ShutdownMode::KeepPods) => return,
+            Some(ShutdownMode::StopPods) if self.is_needed_to_unmount(uid) => return,
             Some(ShutdownMode::StopPods) => shutdown::stop,
             Some(ShutdownMode::KillPods) => shutdown::kill,
         };
@@ -117,17 +133,13 @@ impl<R: Runtime> Agent<R> {
             .collect();
         let is_none_left = names.is_empty();
         self.stopping.handle.running_pods.send_replace(names);
-        is_none_left
+        is_none_left && !self.awaits_unmounts()
     }
 
     /// Tells the servers how far the shutdown has got. Each session has to hear it, because a join makes the node ready for pods.
     pub(super) fn report_shutdown(&self, reason: &str) {
-        self.outbox.put_conditions(vec![NodeCondition {
-            r#type: SHUTTING_DOWN.to_owned(),
-            status: "True".to_owned(),
-            reason: reason.to_owned(),
-            ..NodeCondition::default()
-        }]);
+        self.outbox
+            .put_conditions(vec![true_condition(SHUTTING_DOWN, reason)]);
     }
 
     fn save_running_containers(&self) {
@@ -159,10 +171,16 @@ impl<R: Runtime> Agent<R> {
         for uid in self.stop_every_pod(now) {
             self.advance(&uid, now);
         }
+        let mut sign_off = vec![true_condition(SHUTTING_DOWN, SIGNED_OFF)];
+        if self.release_all_volumes().await {
+            sign_off.push(true_condition(VOLUMES_RELEASED, SIGNED_OFF));
+        } else {
+            tracing::warn!("cannot release all volumes; they move when this node is back or declared off");
+        }
         // Containers whose pods were not assigned again still run.
         let has_session = self.sessions.borrow().is_some() && !self.pods.has_recovered();
         if has_session {
-            self.report_shutdown(SIGNED_OFF);
+            self.outbox.put_conditions(sign_off);
         }
         if has_session && timeout(SIGN_OFF_MAX, self.outbox.wait_until_sent()).await.is_ok() {
             tracing::info!("all pods are stopped, and the servers know it");

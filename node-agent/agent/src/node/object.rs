@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
-use bosun_proto::node_loss::{CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
+use bosun_proto::node_loss::{
+    CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES, WATCHDOG_ANNOTATION,
+};
 use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
-use bosun_proto::volumes::CLAIMED_VOLUMES;
+use bosun_proto::volumes::{CLAIMED_VOLUMES, CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION, RUNS_EPHEMERAL_CONTAINERS};
 use bosun_runtime::linux::machine::{kernel_release, memory, possible_processes};
 use bosun_runtime::linux::proc::{boot_id, read_proc};
@@ -31,6 +34,8 @@ pub(crate) struct MachineInfo {
     pub(crate) disk_bytes: i64,
     pub(crate) id: String,
     pub(crate) boot_id: String,
+    /// [`bosun_runtime::Runtime::watchdog_time`]
+    pub(crate) watchdog_time: Option<Duration>,
     /// Tells the data directory from its copies, also from those in a cloned virtual machine.
     pub(crate) data_directory: Option<String>,
     pub(crate) kernel: String,
@@ -56,6 +61,7 @@ impl MachineInfo {
                 .map_or(0, |space| i64::try_from(space.total).unwrap_or(i64::MAX)),
             id: read("/etc/machine-id").trim().to_owned(),
             boot_id: boot_id(disk),
+            watchdog_time: None,
             data_directory: disk.fingerprint(data_directory).map(|directory| {
                 // Only root may read it.
                 format!("{}/{directory}", read("/sys/class/dmi/id/product_uuid").trim())
@@ -147,6 +153,7 @@ pub(crate) fn facts(
         processes_max: config.pids_limit,
         image_processes_max: by_default,
         settings: KnownSettings::default(),
+        csi_mounts: BTreeMap::new(),
         holds_fenced: false,
         priority_without_class: None,
         is_embedded: config.is_embedded,
@@ -186,11 +193,14 @@ pub(crate) fn node_object(
     };
     let directory = machine.data_directory.iter();
     let directory = directory.map(|directory| (DATA_DIRECTORY_ANNOTATION.to_owned(), directory.clone()));
+    let watchdog = machine
+        .watchdog_time
+        .map(|time| (WATCHDOG_ANNOTATION.to_owned(), time.as_secs().to_string()));
     Node {
         metadata: Some(ObjectMeta {
             name: config.node_name.clone(),
             labels: labels.into(),
-            annotations: directory.collect::<BTreeMap<_, _>>().into(),
+            annotations: directory.chain(watchdog).collect::<BTreeMap<_, _>>().into(),
             ..ObjectMeta::default()
         }),
         spec: Some(NodeSpec {
@@ -218,25 +228,32 @@ pub(crate) fn node_object(
                 architecture: architecture.to_owned(),
                 ..NodeSystemInfo::default()
             }),
-            declared_features: features(runtime, isolates_pods),
+            declared_features: features(config, runtime, isolates_pods),
             ..NodeStatus::default()
         }),
     }
 }
 
-fn features(runtime: &Recovery, isolates_pods: bool) -> Vec<String> {
+fn features(config: &Config, runtime: &Recovery, isolates_pods: bool) -> Vec<String> {
     let (images, isolation) = match runtime.builtin_images {
         None => (None, POD_ISOLATION),
         Some(BuiltinImages::IfNeeded) => (Some(MIXED_RUNTIME), IMAGE_ISOLATION),
         Some(BuiltinImages::ByDefault) => (Some(BUILTIN_RUNTIME), IMAGE_ISOLATION),
     };
-    [CLAIMED_VOLUMES, NODE_LOSS_POLICIES, RUNS_EPHEMERAL_CONTAINERS]
-        .into_iter()
-        .chain(images)
-        .chain(isolates_pods.then_some(isolation))
-        .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
-        .map(str::to_owned)
-        .collect()
+    [
+        CLAIMED_VOLUMES,
+        CLONES_AND_EPHEMERAL_VOLUMES,
+        NODE_LOSS_POLICIES,
+        RELEASES_VOLUMES,
+        RUNS_EPHEMERAL_CONTAINERS,
+    ]
+    .into_iter()
+    .chain(images)
+    .chain(config.kubelet_directory.is_some().then_some(CSI_VOLUMES))
+    .chain(isolates_pods.then_some(isolation))
+    .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
+    .map(str::to_owned)
+    .collect()
 }
 
 #[cfg(test)]
@@ -263,7 +280,7 @@ mod tests {
             let node = node_object(&config, &machine, &runtime("docker://9"), isolates_pods);
             node.status.unwrap().declared_features
         };
-        assert_eq!((features(true).len(), features(false).len()), (4, 3));
+        assert_eq!((features(true).len(), features(false).len()), (6, 5));
         let mut node = node_object(&config, &machine, &runtime("process://9"), false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;
@@ -316,7 +333,11 @@ mod tests {
             builtin_images: Some(BuiltinImages::ByDefault),
             ..Recovery::default()
         };
-        assert_eq!(features(&runtime, true)[3..], [BUILTIN_RUNTIME, IMAGE_ISOLATION]);
+        let config = Config::new("node-1", Vec::new(), "/data");
+        assert_eq!(
+            features(&config, &runtime, true)[5..],
+            [BUILTIN_RUNTIME, IMAGE_ISOLATION]
+        );
     }
 
     #[test]

@@ -19,6 +19,7 @@ fn paused(more_spec: &str) -> Life {
         action: "pause".into(),
         delay_seconds: 0,
         pause_limit_seconds: 3600,
+        watchdog_seconds: 0,
     });
     life.step();
     assert_eq!(life.started("a"), "Liveness a/0, start b/0");

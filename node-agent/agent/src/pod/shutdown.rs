@@ -2,10 +2,12 @@
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::Pod;
-use bosun_proto::node_loss::OnNodeLoss;
+use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, OnNodeLoss};
+use bosun_proto::volumes::claims_of;
 use bosun_proto::{Kind, Resource};
 use chrono::TimeDelta;
 
+use super::claimed_volumes::VolumeData;
 use super::termination::{begin_stop, fence, grace};
 use super::{Cause, NodeFacts, PodRecord};
 
@@ -13,10 +15,11 @@ use super::{Cause, NodeFacts, PodRecord};
 /// stay on this node, and the next agent restarts their containers.
 pub fn stop(record: &mut PodRecord, node: &NodeFacts, now: WallTime) {
     let controller = controller_kind(&record.pod);
-    let belongs_here = matches!(
-        OnNodeLoss::of(&record.pod),
-        OnNodeLoss::Wait | OnNodeLoss::KeepOnNode
-    );
+    let belongs_here = match OnNodeLoss::of(&record.pod) {
+        OnNodeLoss::Wait => !waits_only_for_release(&record.pod, node),
+        OnNodeLoss::KeepOnNode => true,
+        OnNodeLoss::Pause | OnNodeLoss::Stop | OnNodeLoss::Keep => false,
+    };
     let stays = node.is_embedded || controller.is_none() || belongs_here;
     if record.stopped || (stays && !record.has_begun()) {
         return;
@@ -45,6 +48,19 @@ pub fn kill(record: &mut PodRecord, node: &NodeFacts, now: WallTime) {
     if record.ending.is_some() {
         fence(record, now);
     }
+}
+
+/// Whether a `wait` pod has that policy only because its volumes cannot move without a proof. The shutdown releases them.
+fn waits_only_for_release(pod: &Pod, node: &NodeFacts) -> bool {
+    let is_shared = |claim: &str| {
+        let data = node.settings.find_claim(&pod.metadata().namespace, claim);
+        matches!(data, Some(VolumeData::Export(_) | VolumeData::Csi(_)))
+    };
+    let mut claims = claims_of(pod).filter(|claim| !claim.is_ephemeral).peekable();
+    !pod.metadata().annotations.contains_key(ON_NODE_LOSS_ANNOTATION)
+        && controller_kind(pod) != Some(Kind::DaemonSet.info().kind)
+        && claims.peek().is_some()
+        && claims.all(|claim| is_shared(&claim.name))
 }
 
 fn controller_kind(pod: &Pod) -> Option<&str> {

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::core_v1::{ContainerStatus, NodeCondition};
-use bosun_proto::node::{EventReport, NetworkWarning, PodReport, VolumeReport};
+use bosun_proto::node::{
+    CsiDrivers, EventReport, NetworkWarning, PodReport, ReleasedVolume, VolumeExpansion, VolumeReport,
+};
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::sync::Notify;
@@ -57,6 +59,9 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<EventReport>,
     pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) volumes: BTreeMap<String, VolumeReport>,
+    pub(crate) released_volumes: Vec<ReleasedVolume>,
+    pub(crate) csi_drivers: Option<CsiDrivers>,
+    pub(crate) expansions: BTreeMap<String, VolumeExpansion>,
     pub(crate) surplus_stopped: bool,
     pub(crate) network_warnings: Vec<NetworkWarning>,
 }
@@ -67,6 +72,9 @@ impl Batch {
             && self.events.is_empty()
             && self.conditions.is_empty()
             && self.volumes.is_empty()
+            && self.released_volumes.is_empty()
+            && self.csi_drivers.is_none()
+            && self.expansions.is_empty()
             && !self.surplus_stopped
             && self.network_warnings.is_empty()
     }
@@ -121,6 +129,21 @@ impl Outbox {
     /// Adds what has become of the directory of a volume. It is sent at once, because containers may wait for the answer.
     pub(crate) fn put_volume(&self, report: VolumeReport) {
         self.change(|waiting| drop(waiting.volumes.insert(report.name.clone(), report)));
+    }
+
+    /// Adds the answer to an order to release a volume. It is sent at once, because a pod on another node may wait for it.
+    pub(crate) fn put_released_volume(&self, name: String, number: u64) {
+        self.change(|waiting| waiting.released_volumes.push(ReleasedVolume { name, number }));
+    }
+
+    /// Adds the latest list of CSI drivers.
+    pub(crate) fn put_csi_drivers(&self, drivers: CsiDrivers) {
+        self.change(|waiting| waiting.csi_drivers = Some(drivers));
+    }
+
+    /// Adds the latest result of growing a CSI volume.
+    pub(crate) fn put_expansion(&self, expansion: VolumeExpansion) {
+        self.change(|waiting| drop(waiting.expansions.insert(expansion.name.clone(), expansion)));
     }
 
     /// Adds that no pod is left that a restored cluster may have replaced. It is sent at once, because all fenced pods wait for it.
@@ -200,6 +223,10 @@ struct Waiting {
     conditions: Vec<NodeCondition>,
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
+    released_volumes: Vec<ReleasedVolume>,
+    csi_drivers: Option<CsiDrivers>,
+    /// By the name of the volume.
+    expansions: BTreeMap<String, VolumeExpansion>,
     surplus_stopped: bool,
     network_warnings: Vec<NetworkWarning>,
     /// A report is on its way.
@@ -245,6 +272,8 @@ impl Waiting {
         });
         let others = [
             self.since.map(lingered),
+            (self.csi_drivers.is_some() || !self.expansions.is_empty()).then_some(now),
+            (!self.released_volumes.is_empty()).then_some(now),
             (!self.volumes.is_empty() || self.surplus_stopped).then_some(now),
         ];
         pods.into_iter().chain(others).flatten().min()
@@ -293,6 +322,9 @@ impl Waiting {
             events,
             conditions: take(&mut self.conditions),
             volumes: take(&mut self.volumes),
+            released_volumes: take(&mut self.released_volumes),
+            csi_drivers: self.csi_drivers.take(),
+            expansions: take(&mut self.expansions),
             surplus_stopped: take(&mut self.surplus_stopped),
             network_warnings: take(&mut self.network_warnings),
         }
@@ -313,9 +345,14 @@ impl Waiting {
         self.is_sending = false;
         self.keep_older(batch.conditions);
         self.network_warnings.extend(batch.network_warnings);
+        self.released_volumes.extend(batch.released_volumes);
         self.surplus_stopped |= batch.surplus_stopped;
         for (name, report) in batch.volumes {
             self.volumes.entry(name).or_insert(report);
+        }
+        self.csi_drivers = self.csi_drivers.take().or(batch.csi_drivers);
+        for (name, expansion) in batch.expansions {
+            self.expansions.entry(name).or_insert(expansion);
         }
         for event in batch.events.into_iter().rev() {
             if self.events.len() < EVENTS_WAITING_MAX {

@@ -128,6 +128,7 @@ pub(super) async fn receive(
             Event::Network(changes) => ServerMessage::Network(changes),
             Event::Images(wanted) => ServerMessage::Images(wanted),
             Event::OpenArchive(open) => ServerMessage::OpenArchive(open),
+            Event::ReleaseVolumes(release) => ServerMessage::ReleaseVolumes(release),
             Event::RemoveVolumes(removals) => ServerMessage::RemoveVolumes(removals),
         });
         if let Some(message) = message {

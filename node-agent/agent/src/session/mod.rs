@@ -20,7 +20,7 @@ use bosun_client::endpoint::{Timeouts, channel, channel_with};
 use bosun_host::{Host, Traffic};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{
-    Assignments, FullSet, NetworkChanges, NodeUsage, OpenArchive, OpenDialogue, OpenLogs, RemoveVolumes,
+    Assignments, FullSet, NetworkChanges, NodeUsage, OpenArchive, OpenDialogue, OpenLogs, ReleaseVolumes, RemoveVolumes,
     Settings, WantedImages,
 };
 use tokio::sync::watch;
@@ -116,6 +116,7 @@ pub(crate) enum ServerMessage {
     OpenArchive(OpenArchive),
     Settings(Settings),
     Network(NetworkChanges),
+    ReleaseVolumes(ReleaseVolumes),
     RemoveVolumes(RemoveVolumes),
     /// The uids of paused pods that a server knows to be replaced. Comes without a session.
     Replaced(Vec<String>),

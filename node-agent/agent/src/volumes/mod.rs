@@ -2,4 +2,5 @@
 
 pub(crate) mod directories;
 pub(crate) mod files;
+pub(crate) mod flushes;
 pub(crate) mod nfs_exports;

@@ -50,6 +50,16 @@ impl Export {
         }
     }
 
+    /// `SERVER:PATH`.
+    pub(crate) fn source(&self) -> &str {
+        &self.source
+    }
+
+    /// Where agents mount it.
+    pub(crate) fn mount_point(&self) -> String {
+        format!("{ROOT}/{}", self.relative_path())
+    }
+
     /// The path of its mount point below the directory that has all of them.
     fn relative_path(&self) -> String {
         let name = format!("{} {}", self.source, self.options);

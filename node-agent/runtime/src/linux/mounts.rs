@@ -4,8 +4,12 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+use bosun_host::Host;
 use bosun_launcher::path_of;
-use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat};
+use rustix::fs::{
+    CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat, statfs, sync,
+    syncfs,
+};
 use rustix::io::Errno;
 use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
 
@@ -97,7 +101,7 @@ pub(crate) fn open_beneath(root: &OwnedFd, path: &str) -> Result<OwnedFd, Errno>
 
 /// Whether a directory is a mount point: then its device differs from its parent's.
 pub fn is_mounted(path: &Path) -> io::Result<bool> {
-    Ok(stat(path)?.st_dev != stat(path.join(".."))?.st_dev)
+    Ok(stat(path)?.st_dev != stat(path.parent().unwrap_or(path))?.st_dev)
 }
 
 /// Unmounts a directory that does not exist any more on its NFS server, so that the one that has replaced it can be mounted.
@@ -107,6 +111,24 @@ pub fn unmount_stale(path: &Path) -> Result<(), Errno> {
         unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?;
     }
     Ok(())
+}
+
+/// [`crate::Runtime::flush_export`]
+pub(crate) async fn flush_export(host: Host, path: PathBuf) -> io::Result<()> {
+    let flush = move || {
+        match open(&path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
+            // With root_squash, only the pod's user may be able to open it.
+            Err(Errno::ACCESS | Errno::PERM) => sync(),
+            root => syncfs(root?)?,
+        }
+        // The last request of a killed process may still be in the socket. This request is never cached, and queues behind it.
+        statfs(&path).map(drop)
+    };
+    match host.workers.run("bosun-flush", flush).await? {
+        // It was never mounted, or the server has answered with a refusal.
+        Err(Errno::NOENT | Errno::STALE | Errno::ACCESS) => Ok(()),
+        flushed => Ok(flushed?),
+    }
 }
 
 /// Creates a mount point, since a mount needs something to cover. It stays on the node, empty.

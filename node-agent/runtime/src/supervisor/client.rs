@@ -23,16 +23,17 @@ use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
 use super::pod_images::PodImages;
 use super::{
-    ABILITIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, health, image_support, logs,
-    messages, prepare, session, streams, usage,
+    ABILITIES, COPIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, copy, health,
+    image_support, logs, messages, prepare, session, streams, usage, watchdog,
 };
 use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
 use crate::containerd::{check_name_servers, pod_isolation};
 use crate::error::{RuntimeError, StreamError};
 use crate::exit::Ended;
-use crate::interface::{Cleanup, Runtime};
+use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::lease_enforcement;
+use crate::linux::mounts::flush_export;
 use crate::linux::orphans;
 use crate::linux::usage::Usage;
 use crate::logs::{LogRequest, LogStream};
@@ -46,8 +47,8 @@ const STOPPED_MAX: Duration = Duration::from_secs(2);
 /// The error of a command that an older supervisor would not understand.
 const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
                          drain the node and restart its agent without --keep-pods, which replaces the supervisor";
-/// Why an older supervisor runs no images.
-const NO_IMAGES: &str = "the supervisor of its containers is older than the agent; drain the node and restart its agent without \
+/// Why an older supervisor runs no images, and copies no volumes.
+const TOO_OLD: &str = "the supervisor of its containers is older than the agent; drain the node and restart its agent without \
                          --keep-pods, which replaces the supervisor";
 
 /// How long containers may run.
@@ -69,6 +70,7 @@ pub struct SupervisedRuntime {
     session: OnceLock<AbortHandle>,
     /// Absent with an engine, and where all containers are host processes.
     images: Option<PodImages>,
+    watchdog_time: OnceLock<Duration>,
 }
 
 /// What the runtime and its session share.
@@ -85,6 +87,8 @@ pub(super) struct Shared {
     pub(super) abilities: AtomicU32,
     /// The runtime that the supervisor uses.
     pub(super) kind: RuntimeKind,
+    /// The path of the watchdog device, if the agent has one.
+    pub(super) watchdog_device: OnceLock<String>,
     /// [`Runtime::stop_all`] was called.
     pub(super) stopping: AtomicBool,
     /// All containers have stopped.
@@ -129,6 +133,7 @@ impl SupervisedRuntime {
                 lease: watch::Sender::new(None),
                 abilities: AtomicU32::new(0),
                 kind: kind.clone(),
+                watchdog_device: OnceLock::new(),
                 stopping: AtomicBool::new(false),
                 stopped: watch::Sender::new(false),
             }),
@@ -136,6 +141,7 @@ impl SupervisedRuntime {
             queue: Mutex::new(Some(queue)),
             session: OnceLock::new(),
             images: None,
+            watchdog_time: OnceLock::new(),
         }
     }
 
@@ -149,9 +155,18 @@ impl SupervisedRuntime {
         self
     }
 
+    /// Has the supervisor feed the watchdog device at this absolute path.
+    #[must_use]
+    pub fn with_watchdog(self, device: Option<String>) -> Self {
+        if let Some(device) = device {
+            self.shared.watchdog_device.get_or_init(|| device);
+        }
+        self
+    }
+
     async fn image_support(&self) -> Result<ImageSupport, String> {
         if self.shared.abilities.load(Ordering::Relaxed) < IMAGES {
-            return Ok(ImageSupport::none(NO_IMAGES.to_owned()));
+            return Ok(ImageSupport::none(TOO_OLD.to_owned()));
         }
         let stream = self.open(Purpose::ImageSupport(ImageSupportQuery {})).await;
         image_support::read(stream.map_err(|error| error.to_string())?).await
@@ -234,6 +249,9 @@ impl Runtime for SupervisedRuntime {
             bosun_host::spawn(check_name_servers(shared.host.clone(), socket.clone()));
         }
         shared.abilities.store(connection.abilities, Ordering::Relaxed);
+        if let Some(time) = watchdog::configure(shared, connection.abilities).await? {
+            self.watchdog_time.get_or_init(|| time);
+        }
         let recovery = Recovery {
             version: connection.runtime.clone(),
             has_images: shared.kind.is_engine(),
@@ -323,6 +341,14 @@ impl Runtime for SupervisedRuntime {
             id: Some(messages::encode_id(id)),
             lease_until: u64::try_from(lease_end.as_nanos()).unwrap_or(u64::MAX),
         }));
+    }
+
+    async fn flush_export(&self, path: &Path) -> std::io::Result<()> {
+        flush_export(self.shared.host.clone(), path.to_owned()).await
+    }
+
+    fn watchdog_time(&self) -> Option<Duration> {
+        self.watchdog_time.get().copied()
     }
 
     fn clean_up(&self, what: Cleanup) {
@@ -420,6 +446,14 @@ impl Runtime for SupervisedRuntime {
         }
         let id = Some(messages::encode_id(id));
         usage::read_disk(self.open(Purpose::Disk(DiskQuery { id })).await.ok()?).await
+    }
+
+    async fn copy_volume(&self, request: VolumeCopy) -> Result<(), String> {
+        if self.shared.abilities.load(Ordering::Relaxed) < COPIES {
+            return Err(format!("the node cannot copy volumes, because {TOO_OLD}"));
+        }
+        let stream = self.open(Purpose::Copy(copy::encode_query(request))).await;
+        copy::read(stream.map_err(|error| error.to_string())?).await
     }
 
     async fn problem(&self) -> Option<String> {

@@ -9,12 +9,14 @@ use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
 use bosun_proto::supervisor::{AllStopped, FromAgent, FromSupervisor, Hello, Welcome, hello};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message_stream::{MessageStream, WAITING_BYTES_MAX};
+use super::watchdog::Watchdog;
 use super::{
-    ABILITIES, PROTOCOL, health, image_support, lock_path, logs, messages, pid_path, prepare, socket_path,
-    streams, usage,
+    ABILITIES, PROTOCOL, copy, health, image_support, lock_path, logs, messages, pid_path, prepare,
+    socket_path, streams, usage,
 };
 use crate::backend::Backend;
 use crate::container::{Recovery, RuntimeEvent, StopSignal};
@@ -63,6 +65,7 @@ struct Agent {
 struct Supervisor<R> {
     host: Host,
     runtime: R,
+    watchdog: Watchdog<R>,
     directory: PathBuf,
     agent: Option<Agent>,
     /// The containers end with the agent.
@@ -91,12 +94,15 @@ pub(crate) async fn serve<R: Backend>(
     let lock = claim(&host, directory).await?;
     let (events_sender, mut events) = mpsc::channel(EVENTS_MAX);
     let welcome = welcome(runtime.recover(events_sender).await?);
+    let mut tasks = JoinSet::new();
+    let watchdog = Watchdog::start(&host, directory, runtime.clone(), &mut tasks);
     let socket_path = socket_path(directory);
     let listener = host.network.listen_local(&socket_path).await;
     let listener = listener.map_err(file_error(socket_path))?;
     let mut supervisor = Supervisor {
         host,
         runtime,
+        watchdog: watchdog.map_err(file_error(directory.to_owned()))?,
         directory: directory.to_owned(),
         agent: None,
         end_with_agent: false,
@@ -124,6 +130,7 @@ pub(crate) async fn serve<R: Backend>(
                             number: connections,
                             stream: MessageStream::new(stream),
                             runtime: supervisor.runtime.clone(),
+                            watchdog: supervisor.watchdog.clone(),
                             welcome: welcome.clone(),
                             inbox: inbox_sender.clone(),
                         };
@@ -336,6 +343,7 @@ impl<R: Backend> Supervisor<R> {
         if !self.journal().is_none_or(Journal::catch_up) {
             tracing::error!("cannot record the last exits of containers");
         }
+        self.watchdog.finish().await;
         self.send(Event::AllStopped(AllStopped {}));
         if let Some(Agent { outbox, closed, .. }) = self.agent {
             drop(outbox);
@@ -354,6 +362,7 @@ struct Connection<R> {
     number: u64,
     stream: MessageStream,
     runtime: R,
+    watchdog: Watchdog<R>,
     welcome: Welcome,
     inbox: mpsc::Sender<(u64, ConnectionEvent)>,
 }
@@ -399,6 +408,9 @@ impl<R: Backend> Connection<R> {
                 let preparation = prepare::decode_query(query);
                 prepare::serve(self.stream, self.runtime.prepare(preparation)).await;
             }
+            Some(hello::Purpose::Copy(query)) => {
+                copy::serve(self.stream, self.runtime.copy_volume(copy::decode_query(query))).await;
+            }
             Some(hello::Purpose::Health(_)) => health::serve(self.stream, self.runtime.problem()).await,
             Some(hello::Purpose::ImageSupport(_)) => {
                 image_support::serve(self.stream, self.runtime.image_support().await).await;
@@ -408,6 +420,7 @@ impl<R: Backend> Connection<R> {
                 let bytes = self.runtime.disk_usage(&messages::decode_id(query.id)).await;
                 usage::serve_disk(self.stream, bytes).await;
             }
+            Some(hello::Purpose::Watchdog(query)) => self.watchdog.serve(self.stream, query).await,
             Some(hello::Purpose::TakeOver(take_over)) => self.serve_agent(take_over.end_with_agent).await,
             None => {}
         }

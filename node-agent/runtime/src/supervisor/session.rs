@@ -20,8 +20,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
-use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, messages};
+use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, messages, watchdog};
 use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
+use crate::error::RuntimeError;
 use crate::exit::StartError;
 use crate::selection::RuntimeKind;
 
@@ -79,8 +80,7 @@ pub(super) async fn run(
 async fn connect_again(shared: &Shared) -> SupervisorConnection {
     let mut backoff = BACKOFF;
     loop {
-        let end_with_agent = shared.lifetime == Lifetime::WithAgent;
-        match connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent).await {
+        match take_over(shared).await {
             Ok(connection) => return connection,
             Err(error) => {
                 tracing::error!(%error, "cannot connect to a supervisor, so this node cannot run containers; retrying");
@@ -88,6 +88,14 @@ async fn connect_again(shared: &Shared) -> SupervisorConnection {
         }
         sleep(backoff.next()).await;
     }
+}
+
+async fn take_over(shared: &Shared) -> Result<SupervisorConnection, RuntimeError> {
+    let end_with_agent = shared.lifetime == Lifetime::WithAgent;
+    let connection =
+        connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent).await?;
+    watchdog::configure(shared, connection.abilities).await?;
+    Ok(connection)
 }
 
 /// Compares the requested containers with those that the supervisor has.

@@ -103,6 +103,8 @@ pub(crate) struct Fence {
     phase: watch::Sender<Phase>,
     /// It was asked to terminate during its pause. Its stop signal could end the pause, so the signal waits.
     terminates: bool,
+    /// Present while it is [frozen for a copy](crate::freeze), whatever its phase is.
+    freeze: Option<watch::Sender<()>>,
 }
 
 impl Fence {
@@ -111,6 +113,7 @@ impl Fence {
             terms,
             phase: watch::Sender::new(Phase::Running),
             terminates: false,
+            freeze: None,
         }
     }
 
@@ -122,9 +125,27 @@ impl Fence {
         self.terms.is_some()
     }
 
-    /// [`Phase::is_frozen`]
+    pub(crate) fn begin_freeze(&mut self) {
+        self.freeze.get_or_insert_with(|| watch::Sender::new(()));
+    }
+
+    pub(crate) fn end_freeze(&mut self) {
+        self.freeze = None;
+    }
+
+    /// Whether it is frozen for a copy.
+    pub(crate) fn has_freeze(&self) -> bool {
+        self.freeze.is_some()
+    }
+
+    /// A channel that closes at the end of the freeze.
+    pub(crate) fn watch_freeze(&self) -> Option<watch::Receiver<()>> {
+        self.freeze.as_ref().map(watch::Sender::subscribe)
+    }
+
+    /// [`Phase::is_frozen`], or [`Fence::has_freeze`].
     pub(crate) fn is_frozen(&self) -> bool {
-        self.phase.borrow().is_frozen()
+        self.phase.borrow().is_frozen() || self.has_freeze()
     }
 
     pub(crate) fn is_killed(&self) -> bool {
@@ -197,7 +218,12 @@ impl Fence {
     /// Notes the end of the pause. Returns whether the container has to get its stop signal now.
     pub(crate) fn resume(&mut self) -> bool {
         self.enter(Phase::Running);
-        std::mem::take(&mut self.terminates)
+        self.take_deferred_signal()
+    }
+
+    /// Whether the container runs again and has to get its stop signal now. True only once.
+    pub(crate) fn take_deferred_signal(&mut self) -> bool {
+        !self.is_frozen() && std::mem::take(&mut self.terminates)
     }
 
     /// Notes that the container is killed. The first reason stays.

@@ -18,7 +18,7 @@ use crate::exit::Expiry;
 use crate::fence::{Due, Fence, PREPARING_AHEAD, Pause};
 use crate::linux::priority::with_highest_priority;
 use crate::linux::proc::boot_id;
-use crate::run_table::RunTable;
+use crate::run_table::{RunTable, Running};
 
 /// Re-check the clock at least this often. Timers pause while the machine is suspended; the lease does not.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -46,6 +46,17 @@ pub(crate) trait Fenced: Send + Sync + 'static {
 
     /// Lets a paused container go on.
     fn resume(&self, container: &mut Self::Container) -> io::Result<()>;
+
+    /// Whether the processes of a paused container have also finished their system calls.
+    fn is_at_rest(&self, container: &Self::Container) -> bool;
+
+    /// For containers that outlive the supervisor: tells the next one to end a [freeze](crate::freeze).
+    fn record_freeze(&self, _container: &Self::Container) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Removes that record.
+    fn forget_freeze(&self, _container: &Self::Container) {}
 }
 
 /// Until when fenced containers may run.
@@ -63,6 +74,11 @@ impl LeaseDeadline {
             until: watch::Sender::new(None),
             file: OnceLock::new(),
         }
+    }
+
+    /// When the lease ends, if there has been one.
+    pub(crate) fn end(&self) -> Option<Duration> {
+        *self.until.borrow()
     }
 
     /// Whether fenced containers may run now.
@@ -172,6 +188,10 @@ fn carry_out<F: Fenced>(
         (Due::Pause(..), None) => not_paused("it was still starting, or its supervisor was"),
         (Due::Pause(..), Some(_)) if fenced.runs().is_stopping() => not_paused("its node was stopping"),
         (Due::Pause(pause, check_at), Some(container)) => {
+            if fence.has_freeze() {
+                // The next supervisor must not thaw it any more.
+                fenced.forget_freeze(container);
+            }
             fence.begin_pause(pause);
             match fenced.pause(container) {
                 Ok(true) => {
@@ -196,6 +216,17 @@ fn carry_out<F: Fenced>(
 pub(crate) fn check_now<F: Fenced>(fenced: &Arc<F>) {
     check(fenced);
     fenced.lease().until.send_modify(|_| {});
+}
+
+/// [`check_now`] for one container, while the table is locked.
+pub(crate) fn check_one<F: Fenced>(fenced: &Arc<F>, id: &ContainerId, running: &mut Running<F::Container>) {
+    let lease = fenced.lease();
+    let now = lease.clock.since_boot();
+    let due = running
+        .fence
+        .due(*lease.until.borrow(), Pause::new(now, lease.clock.wall()), now);
+    carry_out(fenced, id, &running.fence, Some(&mut running.container), due);
+    lease.until.send_modify(|_| {});
 }
 
 /// Extends the lease, which never gets shorter. If it expired without being noticed, because this process was stopped,
@@ -233,7 +264,10 @@ pub(crate) fn resume<F: Fenced>(fenced: &Arc<F>, id: &ContainerId, lease_end: Du
         if running.fence.pause().is_none() || lease.clock.since_boot() >= lease_end || !lease.is_valid() {
             return;
         }
-        if let Err(error) = fenced.resume(&mut running.container) {
+        // The end of a freeze thaws the container.
+        if !running.fence.has_freeze()
+            && let Err(error) = fenced.resume(&mut running.container)
+        {
             tracing::error!(container = %id, %error, "cannot resume a paused container; killing it");
             running.fence.kill(Some(Expiry::Lease));
             fenced.signal(&running.container, StopSignal::Kill);

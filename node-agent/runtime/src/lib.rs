@@ -17,6 +17,7 @@ mod engine;
 mod error;
 mod exit;
 mod fence;
+mod freeze;
 mod hosts_file;
 pub mod inspection;
 mod interface;
@@ -33,6 +34,8 @@ mod selection;
 mod streams;
 pub mod supervisor;
 mod termination_message;
+mod volume_copy;
+pub mod volume_uses;
 mod volumes;
 
 pub use bosun_images as images;
@@ -43,10 +46,11 @@ pub use self::container::{
     RuntimeEvent, Seccomp, SecurityOptions, StopSignal, User,
 };
 pub use self::device::{ContainerDevice, DeviceEdits, DeviceFile, DeviceHook};
+pub use self::engine::unmount_sub_paths;
 pub use self::error::{EngineError, HostPathError, RuntimeError, StreamError};
 pub use self::exit::{Ended, KILLED, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
 pub use self::hosts_file::{HOSTS, HostAlias, NSSWITCH, alias_lines, own_hosts, write_in_place};
-pub use self::interface::{Cleanup, EVENTS_MAX, Runtime};
+pub use self::interface::{Cleanup, EVENTS_MAX, Runtime, VolumeCopy};
 pub use self::linux::usage::Usage;
 pub use self::logs::{LogRequest, LogStream};
 pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage, set_group};

@@ -255,10 +255,19 @@ impl<C> RunTable<C> {
         }
     }
 
+    /// Waits while the container is frozen for a copy of its volume.
+    pub(crate) async fn wait_for_thaw(&self, id: &ContainerId) {
+        while let Some(mut freeze) = self.with_fence(id, Fence::watch_freeze).flatten() {
+            drop(freeze.changed().await);
+        }
+    }
+
     /// Calls `act` as soon as the container is not paused, or has ended. No pause can begin during the call.
     pub(crate) async fn when_not_paused(&self, id: &ContainerId, act: impl FnOnce()) {
         loop {
+            self.wait_for_thaw(id).await;
             let mut phase = match self.state().runs.get(id) {
+                Some(Run::Running(running)) if running.fence.has_freeze() => continue,
                 Some(Run::Running(running)) if running.fence.is_frozen() => running.fence.subscribe(),
                 Some(_) | None => return act(),
             };
@@ -312,6 +321,11 @@ impl<C> RunTable<C> {
     /// Whether a run was requested and its exit is not recorded yet.
     pub(crate) fn is_in_progress(&self, id: &ContainerId) -> bool {
         self.state().runs.contains_key(id)
+    }
+
+    /// Whether a run of this pod is in progress.
+    pub(crate) fn runs_pod(&self, pod_uid: &str) -> bool {
+        self.state().runs.keys().any(|id| *id.pod_uid == *pod_uid)
     }
 
     /// Whether nothing is in progress.

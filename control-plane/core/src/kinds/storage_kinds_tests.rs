@@ -71,7 +71,7 @@ fn claims() {
         &stored,
         r#"spec.dataSource = {"kind":"VolumeSnapshot","name":"s"}"#,
     );
-    assert_eq!(warnings(&with_source).len(), 1);
+    assert_eq!(warnings(&with_source).len(), 0);
 }
 
 #[test]
@@ -190,7 +190,44 @@ fn classes() {
     );
     assert_eq!(warnings(&stored), [""; 0]);
     assert_eq!(
-        warnings(&changed(&stored, r#"provisioner = "ebs.csi.aws.com""#)).len(),
+        warnings(&changed(&stored, r#"provisioner = "kubernetes.io/aws-ebs""#)).len(),
         1
+    );
+}
+
+#[test]
+fn attachments() {
+    let attachment = "{apiVersion: storage.k8s.io/v1, kind: VolumeAttachment, metadata: {name: a}, status: {attached: true},
+                       spec: {attacher: d, nodeName: n1, source: {persistentVolumeName: disk}}}";
+    check(
+        attachment,
+        r#"
+        spec.attacher = "" => spec.attacher: name the driver
+        spec.nodeName = "" => spec.nodeName: name the node
+        spec.source = {} => spec.source: either
+        spec.source.inlineVolumeSpec = {} => spec.source: either
+        "#,
+    );
+    let stored = created(object(attachment));
+    check_rows(&stored, NOW, "nothing => d | disk | n1 | false | 0s");
+    check_update(&stored, r#"spec.nodeName = "n2" => spec: create another"#);
+}
+
+#[test]
+fn drivers_of_nodes() {
+    let node = "{apiVersion: storage.k8s.io/v1, kind: CSINode, metadata: {name: n1}, spec: {drivers: [{name: d, nodeID: a}]}}";
+    check(
+        node,
+        r#"
+        spec.drivers = [{"name":"d"}] => spec.drivers[0].nodeID: what the storage calls
+        spec.drivers = [{"name":"d","nodeID":"a"},{"name":"d","nodeID":"b"}] => spec.drivers[1].name: same name
+        "#,
+    );
+    check_update(
+        &created(object(node)),
+        r#"
+        spec.drivers = [] => fine
+        spec.drivers = [{"name":"d","nodeID":"b"}] => spec.drivers[0]: add it again
+        "#,
     );
 }

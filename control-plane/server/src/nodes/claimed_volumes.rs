@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::kinds::{persistent_volume_claim, pod};
 use bosun_core::state::Snapshot;
+use bosun_core::volumes::clones;
+use bosun_core::volumes::csi;
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{ClaimedVolume, Settings};
 use bosun_proto::{Key, Kind, Resource};
@@ -19,13 +21,16 @@ struct Sent {
     claim_version: u64,
     /// Its volume, if it names one, and the version of that.
     volume: Option<(Key, u64)>,
+    /// The other objects that a CSI volume depends on, with their versions.
+    of_driver: Vec<(Key, u64)>,
 }
 
 impl SentVolumes {
     /// The objects of which the agent has to get every version.
     pub(super) fn objects(&self) -> impl Iterator<Item = &Key> {
         let volumes = self.0.values().filter_map(|sent| sent.volume.as_ref());
-        self.0.keys().chain(volumes.map(|(key, _)| key))
+        let of_drivers = self.0.values().flat_map(|sent| &sent.of_driver);
+        self.0.keys().chain(volumes.chain(of_drivers).map(|(key, _)| key))
     }
 
     /// The claims that the node's pods name and that the agent does not have as they are. Marks them as sent.
@@ -38,16 +43,22 @@ impl SentVolumes {
             let claim = snapshot.find_key::<PersistentVolumeClaim>(&key);
             let name = claim.map_or("", |claim| &persistent_volume_claim::spec(claim).volume_name);
             let volume = (!name.is_empty()).then(|| Key::new(Kind::PersistentVolume, "", name));
+            let stored = snapshot.find::<PersistentVolume>("", name);
+            let inputs = stored
+                .into_iter()
+                .flat_map(|stored| csi::inputs(snapshot, stored, node));
+            let with_version = |key: Key| {
+                let version = snapshot.version_of(&key);
+                (key, version)
+            };
             let sent = Sent {
                 claim_version: snapshot.version_of(&key),
-                volume: volume.map(|volume| {
-                    let version = snapshot.version_of(&volume);
-                    (volume, version)
-                }),
+                volume: volume.map(with_version),
+                of_driver: inputs.map(with_version).collect(),
             };
             if self.0.get(&key) != Some(&sent) {
                 let claim = claim.filter(|claim| persistent_volume_claim::is_bound(claim));
-                claimed_volumes.push(claimed_volume(snapshot, &key, claim.map(AsRef::as_ref)));
+                claimed_volumes.push(claimed_volume(snapshot, &key, claim.map(AsRef::as_ref), node));
                 self.0.insert(key, sent);
             }
         }
@@ -58,7 +69,12 @@ impl SentVolumes {
     }
 }
 
-fn claimed_volume(snapshot: &Snapshot, key: &Key, claim: Option<&PersistentVolumeClaim>) -> ClaimedVolume {
+fn claimed_volume(
+    snapshot: &Snapshot,
+    key: &Key,
+    claim: Option<&PersistentVolumeClaim>,
+    node: &str,
+) -> ClaimedVolume {
     let volume = claim.and_then(|claim| {
         let name = &persistent_volume_claim::spec(claim).volume_name;
         snapshot.find::<PersistentVolume>("", name)
@@ -68,5 +84,11 @@ fn claimed_volume(snapshot: &Snapshot, key: &Key, claim: Option<&PersistentVolum
         claim: key.name.to_string(),
         claim_uid: claim.map_or_else(String::new, |claim| claim.metadata().uid.clone()),
         volume: volume.map(|volume| volume.as_ref().clone()),
+        clone_order: claim
+            .zip(volume)
+            .and_then(|(claim, volume)| clones::order(claim, volume)),
+        csi: claim
+            .zip(volume)
+            .and_then(|(claim, volume)| csi::for_agent(snapshot, claim, volume, node)),
     }
 }

@@ -16,6 +16,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Agent;
+use super::clones::Clones;
 use crate::pod::claimed_volumes::{VolumeData, exports_for, locate};
 use crate::session::lease::Lease;
 use crate::volumes::directories::{Removal, VolumeDirectories, WantedDirectory};
@@ -28,10 +29,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// A server that takes longer to answer is reported.
 const ANSWER_TOLD: Duration = Duration::from_secs(5);
 /// The name of the threads.
-const WORKER: &str = "bosun-volume";
+pub(super) const WORKER: &str = "bosun-volume";
 
 /// A claim: its namespace and name.
-type ClaimName = (String, String);
+pub(super) type ClaimName = (String, String);
 
 /// The result of work with a directory.
 #[derive(Debug)]
@@ -42,6 +43,8 @@ pub(super) enum DirectoryResult {
         wanted: WantedDirectory,
         files: Result<PathBuf, String>,
     },
+    /// The path of the files of the running clone, or why it has failed.
+    Cloned(Result<String, String>),
     /// Where an export is mounted, or why it is not.
     Exported {
         export: Export,
@@ -62,11 +65,12 @@ pub(super) enum DirectoryResult {
 /// What the agent needs for it.
 pub(super) struct ClaimedVolumes {
     host: Host,
-    directories: Arc<VolumeDirectories>,
+    pub(super) directories: Arc<VolumeDirectories>,
+    pub(super) clones: Clones,
     exports: Arc<NfsExports>,
     /// The results of the work, for the main loop.
     pub(super) results: mpsc::Receiver<DirectoryResult>,
-    results_sender: mpsc::Sender<DirectoryResult>,
+    pub(super) results_sender: mpsc::Sender<DirectoryResult>,
     /// The directory of each claim that the current session has named, and the task that looks for it.
     wanted: BTreeMap<ClaimName, (WantedDirectory, AbortHandle)>,
     /// The exports that a task looks at.
@@ -76,7 +80,7 @@ pub(super) struct ClaimedVolumes {
 }
 
 impl ClaimedVolumes {
-    /// First removes the files that an earlier run of the agent has left in the trash.
+    /// First removes the files that an earlier run of the agent has left in the trash, or of incomplete clones.
     pub(super) fn new(host: &Host, data_directory: &Path, tasks: &mut JoinSet<()>) -> Self {
         let (results_sender, results) = mpsc::channel(RESULTS_MAX);
         let new = Self {
@@ -85,19 +89,20 @@ impl ClaimedVolumes {
             exports: Arc::new(NfsExports::new(host)),
             results,
             results_sender,
+            clones: Clones::default(),
             wanted: BTreeMap::new(),
             looked_at: BTreeSet::new(),
             removals: Vec::new(),
         };
-        bosun_host::spawn_in(tasks, new.empty_trash());
+        bosun_host::spawn_in(tasks, new.clean(VolumeDirectories::discard_drafts));
         new
     }
 
-    /// Removes the files of the directories that were moved to the trash.
-    fn empty_trash(&self) -> impl Future<Output = ()> + Send + use<> {
+    /// Removes files on a worker.
+    fn clean(&self, remove: fn(&VolumeDirectories)) -> impl Future<Output = ()> + Send + use<> {
         let (host, directories) = (self.host.clone(), Arc::clone(&self.directories));
         async move {
-            let emptied = host.workers.run(WORKER, move || directories.empty_trash()).await;
+            let emptied = host.workers.run(WORKER, move || remove(&directories)).await;
             if let Err(error) = emptied {
                 tracing::warn!(%error, "cannot remove the files of deleted volumes");
             }
@@ -148,16 +153,18 @@ impl ClaimedVolumes {
 
     /// Mounts these exports if they are not mounted. An answer counts for a short time, because the next attempt to start a container
     /// must not wait for a server that has stopped.
-    pub(super) fn mount(&mut self, exports: Vec<Export>, tasks: &mut JoinSet<()>) {
+    pub(super) fn mount(&mut self, exports: Vec<Export>, runtime: &impl Runtime, tasks: &mut JoinSet<()>) {
         for export in exports {
             if !self.looked_at.insert(export.clone()) {
                 continue;
             }
             let (host, exports) = (self.host.clone(), Arc::clone(&self.exports));
             let results = self.results_sender.clone();
+            let provided = runtime.mounted_export(export.source());
             bosun_host::spawn_in(tasks, async move {
                 let wanted = export.clone();
-                let mut mounting = pin!(host.workers.run(WORKER, move || exports.provide(&wanted)));
+                let provide = move || provided.map_or_else(|| exports.provide(&wanted), Ok);
+                let mut mounting = pin!(host.workers.run(WORKER, provide));
                 let mounted = if let Ok(mounted) = timeout(ANSWER_TOLD, &mut mounting).await {
                     mounted
                 } else {
@@ -177,7 +184,10 @@ impl ClaimedVolumes {
 
     fn remove(&self, removal: VolumeRemoval, session: u64, until: Instant, tasks: &mut JoinSet<()>) {
         let (host, directories) = (self.host.clone(), Arc::clone(&self.directories));
-        let (results, emptying) = (self.results_sender.clone(), self.empty_trash());
+        let (results, emptying) = (
+            self.results_sender.clone(),
+            self.clean(VolumeDirectories::empty_trash),
+        );
         bosun_host::spawn_in(tasks, async move {
             let order = removal.clone();
             let removed = host
@@ -203,7 +213,10 @@ impl<R: Runtime> Agent<R> {
         if self.node.settings.update(settings) {
             self.pods.settings_changed()
         } else if has_new_volumes {
-            self.pods.waiting()
+            // A CSI volume also grows while its pod runs.
+            let mut to_advance = self.pods.waiting();
+            to_advance.extend(self.node.csi_mounts.keys().cloned());
+            to_advance
         } else {
             BTreeSet::new()
         }
@@ -213,8 +226,14 @@ impl<R: Runtime> Agent<R> {
     fn handle_claimed_volumes(&mut self, volumes: Vec<ClaimedVolume>) -> bool {
         let mut is_news = false;
         for claimed in volumes {
+            self.note_shared_volume(&claimed);
             let claim = (claimed.namespace.clone(), claimed.claim.clone());
-            let data = locate(&claimed);
+            let data = match (locate(&claimed), claimed.clone_order.clone()) {
+                (VolumeData::OwnDirectory(target), Some(order)) => {
+                    self.claimed_volumes.clones.order(claim.clone(), target, order)
+                }
+                (data, _) => data,
+            };
             if let VolumeData::OwnDirectory(wanted) = &data {
                 let tasks = &mut self.request_tasks;
                 self.claimed_volumes.provide(claim, wanted.clone(), tasks);
@@ -233,6 +252,7 @@ impl<R: Runtime> Agent<R> {
             DirectoryResult::Provided { claim, wanted, files } => {
                 self.handle_provided(&claim, &wanted, files)
             }
+            DirectoryResult::Cloned(files) => self.handle_cloned(files),
             DirectoryResult::Exported { export, mounted } => {
                 self.node.settings.set_export(export, mounted);
                 self.pods.waiting()
@@ -282,6 +302,13 @@ impl<R: Runtime> Agent<R> {
                 return;
             }
         };
+        // Each pod with an ephemeral volume has a claim of another name, and a session may last for months.
+        let is_removed =
+            |_: &ClaimName, (wanted, _): &mut (WantedDirectory, AbortHandle)| wanted.uid == removal.uid;
+        for ((namespace, claim), (_, task)) in self.claimed_volumes.wanted.extract_if(.., is_removed) {
+            task.abort();
+            self.node.settings.forget_claim(&namespace, &claim);
+        }
         self.outbox.put_volume(VolumeReport {
             name: removal.name,
             uid: removal.uid,
@@ -340,6 +367,11 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         for removal in take(&mut self.claimed_volumes.removals) {
+            if self.claimed_volumes.clones.uses(&removal.name) {
+                self.claimed_volumes.removals.push(removal);
+                continue;
+            }
+            self.claimed_volumes.clones.forget(&removal.uid);
             let tasks = &mut self.request_tasks;
             self.claimed_volumes
                 .remove(removal, self.session, lease.expires_at(), tasks);

@@ -18,7 +18,7 @@ use bosun_proto::Backoff;
 use bosun_runtime::{
     ContainerId, Mount, MountSource, Preparation, PrepareError, Prepared, PullPolicy, Runtime,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -97,6 +97,8 @@ pub(crate) struct ContainerTasks<R> {
     /// By the run that they belong to. Dropping a set aborts its tasks.
     tasks: BTreeMap<ContainerId, JoinSet<()>>,
     path_checks: PathChecks,
+    /// The containers that a clone may have frozen.
+    frozen: watch::Sender<Vec<ContainerId>>,
     /// `None` without the built-in image runtime.
     pub(crate) images: Option<Arc<Images>>,
 }
@@ -111,6 +113,7 @@ impl<R: Runtime> ContainerTasks<R> {
             results,
             tasks: BTreeMap::new(),
             path_checks: PathChecks::default(),
+            frozen: watch::Sender::default(),
             images: None,
         };
         (container_tasks, receiver)
@@ -196,15 +199,31 @@ impl<R: Runtime> ContainerTasks<R> {
         });
     }
 
+    /// Suspends the probes of these containers, and lets those of all others go on.
+    pub(crate) fn set_frozen(&self, containers: Vec<ContainerId>) {
+        self.frozen.send_replace(containers);
+    }
+
     /// Probes until the container ends or the probe has nothing more to find out.
     pub(crate) fn probe(&mut self, mut probing: ProbeState) {
         let (host, runtime, results) = self.parts();
+        let mut frozen = self.frozen.subscribe();
         bosun_host::spawn_in(self.of(&probing.id), async move {
             while !probing.is_finished() {
                 let wait = probing.due - host.clock.wall();
                 sleep(wait.to_std().unwrap_or_default()).await;
-                let result =
-                    act_in_time(&host, &*runtime, &probing.id, &probing.action, probing.timeout).await;
+                if frozen
+                    .wait_for(|frozen| !frozen.contains(&probing.id))
+                    .await
+                    .is_err()
+                {
+                    return;
+                }
+                let result = tokio::select! {
+                    biased;
+                    _ = frozen.wait_for(|frozen| frozen.contains(&probing.id)) => continue,
+                    result = act_in_time(&host, &*runtime, &probing.id, &probing.action, probing.timeout) => result,
+                };
                 let now = host.clock.wall();
                 let result = match result {
                     Ok(()) => probing.handle(Ok(()), now),
@@ -323,13 +342,15 @@ mod tests {
     use std::sync::mpsc as blocking;
 
     use bosun_runtime::{
-        Cleanup, ContainerSpec, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent, StopSignal,
-        StreamError,
+        Cleanup, ContainerSpec, Exec, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
+        StopSignal, StreamError, StreamRequest,
     };
 
     use super::*;
+    use crate::pod::probes::{ProbeKind, ProbeVerdict};
+    use crate::session::known_servers::KnownServers;
 
-    /// Takes long to create a sandbox, and just as long to pull an image.
+    /// Takes long to create a sandbox, and just as long to pull an image. Never answers a command.
     struct SlowRuntime {
         has_image: bool,
     }
@@ -355,6 +376,10 @@ mod tests {
 
         async fn stop_all(&self) {}
 
+        async fn connect(&self, _: StreamRequest) -> Result<Exec, StreamError> {
+            std::future::pending().await
+        }
+
         async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
             Err(StreamError::Unsupported)
         }
@@ -378,6 +403,37 @@ mod tests {
         assert_eq!(check(false, PullPolicy::IfMissing).await, (true, true));
         assert_eq!(check(true, PullPolicy::Always).await, (true, true));
         assert_eq!(check(false, PullPolicy::Never).await, (false, false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_probe_does_not_fail_while_a_clone_freezes_its_container() {
+        let host = Host::system();
+        let directory = tempfile::tempdir().unwrap();
+        let servers = KnownServers::new(Vec::new(), false);
+        let api = ApiForwarder::start(
+            host.clone(),
+            directory.path(),
+            servers.subscribe(),
+            watch::channel(None).1,
+        )
+        .await;
+        let now = host.clock.wall();
+        let (mut tasks, mut results) =
+            ContainerTasks::new(host, Arc::new(SlowRuntime { has_image: true }), api);
+        let container = r#"{"livenessProbe": {"exec": {"command": ["true"]}, "failureThreshold": 1}}"#;
+        let container = serde_json::from_str(container).unwrap();
+        let id = ContainerId::default();
+        tasks.probe(
+            ProbeState::new(id.clone(), ProbeKind::Liveness, &container, "", now, Some(true)).unwrap(),
+        );
+        // The freeze begins in the middle of a probe.
+        assert!(timeout(Duration::from_millis(500), results.recv()).await.is_err());
+        tasks.set_frozen(vec![id]);
+        assert!(timeout(Duration::from_mins(1), results.recv()).await.is_err());
+        tasks.set_frozen(Vec::new());
+        assert!(
+            matches!(results.recv().await, Some(TaskResult::Probed(result)) if result.verdict == ProbeVerdict::Fails)
+        );
     }
 
     /// The agent itself waited, and with it all pods of the node.

@@ -1,13 +1,17 @@
 //! The volumes of pods whose data is not the pod's own: those of PersistentVolumeClaims, and exports of NFS servers.
 
+use std::sync::Arc;
+
+use bosun_csi::{MountState, VolumeSpec};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Pod, Volume};
 use bosun_proto::node::ClaimedVolume;
-use bosun_proto::volumes::is_provisioned;
+use bosun_proto::volumes::{claim_of, is_provisioned};
 use bosun_runtime::{HostPathKind, MountSource};
 
 use super::NodeFacts;
 use super::container_spec::SpecError;
+use super::csi_volumes::volume_spec;
 use super::settings::KnownSettings;
 use super::status::CONTAINER_CREATING;
 use crate::volumes::directories::WantedDirectory;
@@ -20,8 +24,14 @@ pub(crate) enum VolumeData {
     Mountable(MountSource),
     /// In a directory of the agent, which may still have to create it.
     OwnDirectory(WantedDirectory),
+    /// Still to be copied from the claim with this name.
+    Cloning(String),
+    /// Nowhere, because the copy has failed with this message.
+    CloneFailed(String),
     /// On an NFS server.
     Export(Export),
+    /// Where a CSI driver mounts it for each pod.
+    Csi(Arc<VolumeSpec>),
     /// The servers have not said it yet.
     Unknown,
     /// Nowhere, and why.
@@ -54,6 +64,9 @@ pub(crate) fn locate(claimed: &ClaimedVolume) -> VolumeData {
             })
         };
     }
+    if let Some(spec) = volume_spec(claimed) {
+        return VolumeData::Csi(Arc::new(spec));
+    }
     if let Some(nfs) = &source.nfs {
         return VolumeData::Export(Export::new(nfs, &spec.mount_options));
     }
@@ -64,7 +77,7 @@ pub(crate) fn locate(claimed: &ClaimedVolume) -> VolumeData {
         return VolumeData::Mountable(MountSource::Host { path, kind });
     }
     VolumeData::Missing(format!(
-        "PersistentVolume {name:?} is of a type that this node does not have; use local, hostPath or nfs"
+        "PersistentVolume {name:?} is of a type that this node does not have; use local, hostPath, nfs or csi"
     ))
 }
 
@@ -74,8 +87,8 @@ fn data_of(pod: &Pod, volume: &Volume, settings: &KnownSettings) -> Option<(Volu
     if let Some(nfs) = source.nfs.as_deref() {
         return Some((VolumeData::Export(Export::new(nfs, &[])), false));
     }
-    let claim = source.persistent_volume_claim.as_deref()?;
-    let found = settings.find_claim(&pod.metadata().namespace, &claim.claim_name);
+    let claim = claim_of(pod, volume)?;
+    let found = settings.find_claim(&pod.metadata().namespace, &claim.name);
     Some((found.cloned().unwrap_or(VolumeData::Unknown), claim.read_only))
 }
 
@@ -95,6 +108,18 @@ pub(super) fn outside_source(
     volume: &Volume,
     node: &NodeFacts,
 ) -> Result<Option<(MountSource, bool)>, SpecError> {
+    let of_pod = node.csi_mounts.get(pod.metadata().uid.as_str());
+    let csi_path = match of_pod.and_then(|states| states.get(&volume.name)) {
+        Some(MountState::Ready(path)) => Some(path.display().to_string()),
+        Some(MountState::Pending(reason)) => {
+            return Err(SpecError {
+                is_brief: true,
+                ..waiting(volume, reason)
+            });
+        }
+        Some(MountState::Failed(problem)) => return Err(waiting(volume, problem)),
+        None => None,
+    };
     let Some((data, read_only)) = data_of(pod, volume, &node.settings) else {
         return Ok(None);
     };
@@ -109,15 +134,38 @@ pub(super) fn outside_source(
             None => (export.unanswered(), true),
         },
         VolumeData::OwnDirectory(_) => ("the agent prepares its directory".to_owned(), true),
+        VolumeData::Cloning(source) => (format!("the agent clones PersistentVolumeClaim {source:?}"), true),
+        VolumeData::CloneFailed(message) => {
+            return Err(SpecError {
+                reason: "CloneFailed",
+                message,
+                waits: false,
+                is_brief: false,
+            });
+        }
+        VolumeData::Csi(_) => match csi_path {
+            Some(path) => {
+                let kind = HostPathKind::Directory;
+                return Ok(Some((MountSource::Host { path, kind }, read_only)));
+            }
+            None => ("CSI volumes need an agent that runs as root".to_owned(), false),
+        },
         VolumeData::Unknown => ("the servers have not said yet where its data is".to_owned(), true),
         VolumeData::Missing(problem) => (problem, false),
     };
     Err(SpecError {
+        is_brief,
+        ..waiting(volume, &problem)
+    })
+}
+
+fn waiting(volume: &Volume, problem: &str) -> SpecError {
+    SpecError {
         reason: CONTAINER_CREATING,
         message: format!("volume {:?} has to wait: {problem}", volume.name),
         waits: true,
-        is_brief,
-    })
+        is_brief: false,
+    }
 }
 
 #[cfg(test)]
@@ -131,7 +179,7 @@ mod tests {
             (ours, r#""local": {}"#, "own"),
             ("", r#""local": {"path": "/a"}"#, "at /a"),
             ("", r#""hostPath": {"path": "/b"}"#, "at /b"),
-            ("", r#""rbd": {"image": "i"}"#, "use local, hostPath or nfs"),
+            ("", r#""rbd": {"image": "i"}"#, "use local, hostPath, nfs or csi"),
         ] {
             let volume = format!(r#"{{"metadata": {{{metadata}}}, "spec": {{{source}}}}}"#);
             let claimed = ClaimedVolume {

@@ -175,6 +175,13 @@ impl KnownSettings {
         true
     }
 
+    /// Drops a claim whose volume was removed.
+    pub(crate) fn forget_claim(&mut self, namespace: &str, name: &str) {
+        let key = claim_key(namespace, name);
+        self.in_session.remove(&key);
+        self.claims.remove(&key);
+    }
+
     /// Where the data of a claim is.
     pub(crate) fn find_claim(&self, namespace: &str, name: &str) -> Option<&VolumeData> {
         self.claims.get(&claim_key(namespace, name))

@@ -329,7 +329,7 @@ fn mount_source(
         return Ok((own(false, None), true));
     }
     Err(format!(
-        "volume {name:?} is of a type that this node does not have; use persistentVolumeClaim, emptyDir, hostPath, nfs, \
+        "volume {name:?} is of a type that this node does not have; use persistentVolumeClaim, ephemeral, emptyDir, hostPath, nfs, \
          configMap, secret, downwardAPI or projected"
     ))
 }

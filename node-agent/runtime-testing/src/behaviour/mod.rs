@@ -4,6 +4,7 @@
 //! No check sleeps: each one waits for events of the runtime.
 
 pub mod container_tests;
+pub mod copy_tests;
 pub mod device_tests;
 pub mod image_tests;
 pub mod network_tests;
@@ -80,7 +81,7 @@ pub struct Rig {
     /// The mirror of the built-in runtime.
     registry: Option<Registry>,
     supervisor: InProcess,
-    runtime: Option<SupervisedRuntime>,
+    runtime: Option<Arc<SupervisedRuntime>>,
     events: mpsc::Receiver<RuntimeEvent>,
     inventory: Inventory,
 }
@@ -175,7 +176,7 @@ impl Rig {
         let runtime = self.supervisor.runtime(Lifetime::TheirOwn);
         let (sender, events) = mpsc::channel(64);
         self.inventory = runtime.recover(sender).await.unwrap().inventory;
-        self.runtime = Some(runtime);
+        self.runtime = Some(Arc::new(runtime));
         self.events = events;
     }
 

@@ -29,7 +29,10 @@ impl Rig {
     }
 
     /// Starts a container that can be paused, with these changes.
-    async fn ticking(&mut self, change: impl FnOnce(&mut ContainerSpec)) -> (ContainerSpec, Ticks) {
+    pub(super) async fn ticking(
+        &mut self,
+        change: impl FnOnce(&mut ContainerSpec),
+    ) -> (ContainerSpec, Ticks) {
         let ticks = Ticks::new(self, "main");
         let mut spec = ticks.container(self, "p");
         spec.pause_limit = LIMIT;
@@ -51,12 +54,12 @@ impl Rig {
     }
 
     /// Runs another container. Afterwards the supervisor has handled all earlier requests, and other processes have had time to run.
-    async fn run_another(&mut self, pod: &str) {
+    pub(super) async fn run_another(&mut self, pod: &str) {
         let other = self.shell(pod, "true");
         assert_eq!(self.run(&other).await.exit_code, 0);
     }
 
-    async fn resume(&mut self, spec: &ContainerSpec) {
+    pub(super) async fn resume(&mut self, spec: &ContainerSpec) {
         self.extend_lease();
         self.runtime().resume(&spec.id, self.clock.instant() + LEASE);
         self.started().await;

@@ -30,6 +30,7 @@ use tokio::time::Instant;
 
 pub(crate) use self::attach::join_attached;
 pub(crate) use self::bind_mounts::BindMount;
+pub use self::bind_mounts::unmount_sub_paths;
 pub(crate) use self::interface::{
     ContainerFacts, Detail, Engine, EngineInventory, FoundImage, Images, InspectedState, Sandboxes, StillRuns,
 };
@@ -38,7 +39,7 @@ use crate::backend::Backend;
 use crate::container::{ContainerId, ContainerSpec, Inventory, Recovery, RuntimeEvent, StopSignal};
 use crate::error::{EngineError, RuntimeError, StreamError};
 use crate::fence::{Fence, LeaseTerms};
-use crate::interface::{Cleanup, Runtime};
+use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::journal::Journal;
 use crate::lease_enforcement::{self, LeaseDeadline};
 use crate::linux::freezer::Freezer;
@@ -49,6 +50,7 @@ use crate::prepare::{Preparation, PrepareError, Prepared};
 use crate::replay::replay_if_silent;
 use crate::run_table::RunTable;
 use crate::streams::{Exec, StreamRequest};
+use crate::volume_copy;
 use crate::volumes::Volumes;
 
 /// How many sandboxes, and how many containers, are created at the same time. More would not be faster: for each one,
@@ -124,6 +126,14 @@ impl<E: Engine> Backend for EngineRuntime<E> {
 
     fn is_idle(&self) -> bool {
         self.shared.runs.is_idle()
+    }
+
+    fn runs_pod(&self, pod_uid: &str) -> bool {
+        self.shared.runs.runs_pod(pod_uid)
+    }
+
+    fn lease_end(&self) -> Option<Duration> {
+        self.shared.lease.end()
     }
 
     fn extend_lease_since_boot(&self, until: Duration) {
@@ -210,6 +220,10 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         );
     }
 
+    async fn copy_volume(&self, request: VolumeCopy) -> Result<(), String> {
+        volume_copy::copy(&self.shared.host, &self.shared, request).await
+    }
+
     fn clean_up(&self, what: Cleanup) {
         let shared = &self.shared;
         match what {
@@ -263,6 +277,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         let shared = &self.shared;
         let (handle, facts) = shared.running(request.id())?;
         let StreamRequest::Attach { id, stdin } = request else {
+            shared.runs.wait_for_thaw(request.id()).await;
             // A command that the engine starts after this joins the container's control group, and is frozen with it.
             if shared.runs.with_fence(request.id(), Fence::is_frozen) == Some(true) {
                 return Err(StreamError::Paused);
@@ -308,7 +323,7 @@ impl<E: Engine> Shared<E> {
 
     /// Where parts of volumes are mounted.
     fn parts(&self) -> PathBuf {
-        self.directory.join("parts")
+        self.directory.join(bind_mounts::PARTS)
     }
 
     /// A running container.

@@ -14,12 +14,15 @@ use super::{Engine, EngineContainer, Shared};
 use crate::container::{ContainerId, StopSignal};
 use crate::exit::Expiry;
 use crate::fence::Pause;
+use crate::freeze;
 use crate::lease_enforcement::{Fenced, LeaseDeadline};
 use crate::linux::freezer::Freezer;
 use crate::run_table::RunTable;
 
 /// The directory with a file for each paused container, named by its handle.
 const PAUSED: &str = "paused";
+/// The same for containers that are frozen only for a copy of their volume.
+const FROZEN: &str = "frozen";
 
 impl<E: Engine> Fenced for Shared<E> {
     type Container = EngineContainer;
@@ -49,6 +52,24 @@ impl<E: Engine> Fenced for Shared<E> {
         let frozen = freezer.freeze(&*self.host.disk);
         frozen.map_err(|error| format!("its control group cannot be frozen ({error})"))?;
         Ok(true)
+    }
+
+    fn is_at_rest(&self, container: &EngineContainer) -> bool {
+        container
+            .freezer
+            .as_ref()
+            .is_some_and(|freezer| freezer.is_at_rest(&*self.host.disk))
+    }
+
+    fn record_freeze(&self, container: &EngineContainer) -> io::Result<()> {
+        let disk = &*self.host.disk;
+        disk.create_directory(&self.directory.join(FROZEN))?;
+        disk.open(&self.freeze_path(&container.handle), OpenMode::WriteOrCreate)
+            .map(drop)
+    }
+
+    fn forget_freeze(&self, container: &EngineContainer) {
+        drop(self.host.disk.remove(&self.freeze_path(&container.handle)));
     }
 
     fn resume(&self, container: &mut EngineContainer) -> io::Result<()> {
@@ -86,11 +107,24 @@ impl<E: Engine> Shared<E> {
 
     /// Removes the records of containers that the engine does not have any more.
     pub(super) fn forget_pauses_of_removed(&self) {
-        let recorded = self.host.disk.list(&self.directory.join(PAUSED));
-        for handle in recorded.unwrap_or_default() {
-            if !self.contents().handles.values().any(|known| *known == handle) {
-                self.forget_pause(&handle);
+        let disk = &*self.host.disk;
+        for records in [PAUSED, FROZEN].map(|name| self.directory.join(name)) {
+            for handle in disk.list(&records).unwrap_or_default() {
+                if !self.contents().handles.values().any(|known| *known == handle) {
+                    drop(disk.remove(&records.join(handle)));
+                }
             }
+        }
+    }
+
+    /// Ends the freeze in which the previous supervisor has left a container.
+    pub(super) fn end_recovered_freeze(self: &Arc<Self>, id: &ContainerId, handle: &str) {
+        if self.host.disk.read(&self.freeze_path(handle)).is_ok() {
+            self.runs.with_running(id, |running| {
+                self.prepare_pause(&mut running.container);
+                running.fence.begin_freeze();
+            });
+            freeze::end(self, id);
         }
     }
 
@@ -132,6 +166,10 @@ impl<E: Engine> Shared<E> {
         let file = disk.open(&self.pause_path(handle), OpenMode::WriteOrCreate)?;
         file.set_length(0)?;
         file.write_at(0, &serde_json::to_vec(&pause)?)
+    }
+
+    fn freeze_path(&self, handle: &str) -> PathBuf {
+        self.directory.join(FROZEN).join(handle)
     }
 
     fn pause_path(&self, handle: &str) -> PathBuf {

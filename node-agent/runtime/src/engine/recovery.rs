@@ -149,6 +149,7 @@ async fn recover_container<E: Engine>(
         return;
     }
     let since = guarded(shared, &id, &handle, track(shared, &id, &handle, facts.clone())).await;
+    shared.end_recovered_freeze(&id, &handle);
     shared.check_recovered_pause(&id);
     if journal.record(&id).is_none() {
         let since = since.unwrap_or_else(|| shared.host.clock.wall());

@@ -98,6 +98,14 @@ impl Freezer {
         self.has_line(disk, file, frozen) || self.has_line(disk, file, "FREEZING")
     }
 
+    /// Whether the kernel reports the group as frozen, so that no process is in the middle of a write.
+    pub(crate) fn is_at_rest(&self, disk: &dyn Disk) -> bool {
+        match self.version {
+            Version::One => self.has_line(disk, "freezer.state", "FROZEN"),
+            Version::Two => self.has_line(disk, "cgroup.events", "frozen 1"),
+        }
+    }
+
     /// Whether the group exists and is not frozen.
     pub(crate) fn is_thawed(&self, disk: &dyn Disk) -> bool {
         let Control { file, thawed, .. } = self.control();

@@ -1,6 +1,7 @@
 //! What is Linux and not Bosun: control groups, namespaces, mounts, processes and signals. Knows nothing of pods and
 //! engines, and imports nothing else of this crate.
 
+pub(crate) mod boot_file;
 pub(crate) mod cgroups;
 pub(crate) mod escaped_processes;
 pub(crate) mod freezer;
@@ -21,8 +22,10 @@ pub mod proc;
 pub(crate) mod process_tree;
 pub(crate) mod propagation;
 pub mod signal_names;
+pub(crate) mod tree_copy;
 pub(crate) mod tree_removal;
 pub(crate) mod usage;
 pub mod user;
 pub(crate) mod user_namespace;
+pub(crate) mod watchdog_device;
 pub(crate) mod watched_process;

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::freezer::Freezer;
 use super::pid_namespace::PidNamespace;
-use super::proc::{descendants, thread_states};
+use super::proc::{descendants, read_proc, thread_states};
 
 /// How many rounds follow each other at once. Under load, the supervisor may wait long for its next turn.
 const ROUNDS_AT_ONCE_MAX: usize = 4;
@@ -87,6 +87,14 @@ impl NamespacePause {
         Ok(false)
     }
 
+    /// Whether the paused processes have also finished their system calls.
+    pub(crate) fn is_at_rest(&self, disk: &dyn Disk) -> bool {
+        match &self.means {
+            Means::Freezer(freezer) => freezer.is_at_rest(disk),
+            Means::Signals(_) => self.standing.iter().flatten().all(|pid| is_at_rest(disk, *pid)),
+        }
+    }
+
     /// Lets the processes go on.
     pub(crate) fn resume(&self, disk: &dyn Disk) -> io::Result<()> {
         match &self.means {
@@ -145,6 +153,22 @@ fn is_stopped(states: &[char], has_got_sigstop: bool) -> bool {
     states
         .iter()
         .all(|state| matches!(state, 'T' | 't' | 'Z' | 'X') || (*state == 'D' && stops_on_return))
+}
+
+/// Whether each thread of a process has stopped, or waits in vfork(2) for a child that has.
+fn is_at_rest(disk: &dyn Disk, pid: i32) -> bool {
+    let threads = disk
+        .list(Path::new(&format!("/proc/{pid}/task")))
+        .unwrap_or_default();
+    let waits = threads
+        .iter()
+        .filter_map(|thread| read_proc(disk, &format!("/proc/{pid}/task/{thread}/wchan")));
+    let forking = waits.filter(|function| function.contains("fork") || function == "kernel_clone");
+    let busy = thread_states(disk, pid)
+        .into_iter()
+        .filter(|state| !matches!(state, 'T' | 't' | 'Z' | 'X'))
+        .count();
+    busy == 0 || busy == forking.count()
 }
 
 fn send(pid: i32, signal: Signal) -> io::Result<()> {

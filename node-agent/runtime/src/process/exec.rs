@@ -33,6 +33,17 @@ const HANG_UP_GRACE: Duration = Duration::from_secs(2);
 
 /// Starts a command and returns its streams.
 pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, StreamError> {
+    loop {
+        // A hook that was refused for the copy of a volume would have its container killed.
+        shared.runs.wait_for_thaw(&request.id).await;
+        let started = try_to_run(shared, request.clone()).await;
+        if started.is_ok() || shared.runs.with_fence(&request.id, Fence::has_freeze) != Some(true) {
+            return started;
+        }
+    }
+}
+
+async fn try_to_run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, StreamError> {
     let id = request.id.clone();
     refuse_if_paused(shared, &id)?;
     let starts = shared

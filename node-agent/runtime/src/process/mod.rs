@@ -43,7 +43,7 @@ use crate::container::{ContainerId, ContainerSpec, Inventory, Recovery, RuntimeE
 use crate::directory_identity::directory_identity;
 use crate::error::{RuntimeError, StreamError};
 use crate::fence::{Fence, LeaseTerms};
-use crate::interface::{Cleanup, Runtime};
+use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::journal::Journal;
 use crate::lease_enforcement::{self, LeaseDeadline};
 use crate::linux::cgroups::{Cgroups, ControlGroup};
@@ -60,6 +60,7 @@ use crate::logs::{self, Follow, LogRequest, LogStream, run_path};
 use crate::prepare::{Preparation, PrepareError, Prepared};
 use crate::run_table::RunTable;
 use crate::streams::{Exec, ExecInput, StreamRequest};
+use crate::volume_copy;
 use crate::volumes::Volumes;
 
 /// This program, even if an upgrade has replaced its file.
@@ -115,7 +116,7 @@ struct ProcessContainer {
     exec_starts: Arc<Semaphore>,
     /// Its standard input, while clients may still attach to it.
     input: Option<mpsc::Sender<ExecInput>>,
-    /// The commands that were started in it, if it may be paused. Some may have ended.
+    /// The commands that were started in it. Some may have ended.
     commands: Vec<ProcessMark>,
     /// Its pause, from its preparation until the container is resumed.
     pause: Option<NamespacePause>,
@@ -214,6 +215,14 @@ impl Backend for ProcessRuntime {
 
     fn is_idle(&self) -> bool {
         self.shared.runs.is_idle()
+    }
+
+    fn runs_pod(&self, pod_uid: &str) -> bool {
+        self.shared.runs.runs_pod(pod_uid)
+    }
+
+    fn lease_end(&self) -> Option<Duration> {
+        self.shared.lease.end()
     }
 
     fn extend_lease_since_boot(&self, until: Duration) {
@@ -323,6 +332,10 @@ impl Runtime for ProcessRuntime {
             id,
             lease_enforcement::since_boot(&*self.shared.host.clock, lease_end),
         );
+    }
+
+    async fn copy_volume(&self, request: VolumeCopy) -> Result<(), String> {
+        volume_copy::copy(&self.shared.host, &self.shared, request).await
     }
 
     fn clean_up(&self, what: Cleanup) {

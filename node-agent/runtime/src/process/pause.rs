@@ -73,6 +73,17 @@ impl Fenced for Shared {
         Ok(is_paused && !is_command_starting)
     }
 
+    fn is_at_rest(&self, container: &ProcessContainer) -> bool {
+        let disk = &*self.host.disk;
+        match &container.pause {
+            Some(pause) => pause.is_at_rest(disk),
+            None => container
+                .freezer
+                .as_ref()
+                .is_some_and(|freezer| freezer.is_at_rest(disk)),
+        }
+    }
+
     fn resume(&self, container: &mut ProcessContainer) -> std::io::Result<()> {
         if let Some(pause) = &container.pause {
             pause.resume(&*self.host.disk)?;
@@ -99,10 +110,8 @@ impl Shared {
 impl ProcessContainer {
     /// Notes a command that has started in the container, so that it is paused with it.
     pub(super) fn add_command(&mut self, disk: &dyn Disk, command: ProcessMark) {
-        if !self.spec.pause_limit.is_zero() {
-            self.forget_ended_commands(disk);
-            self.commands.push(command);
-        }
+        self.forget_ended_commands(disk);
+        self.commands.push(command);
     }
 
     /// Its processes whose parent is the supervisor.

@@ -17,6 +17,7 @@
 
 mod client;
 mod connect;
+mod copy;
 mod health;
 mod image_support;
 mod logs;
@@ -29,6 +30,7 @@ mod server;
 mod session;
 mod streams;
 mod usage;
+mod watchdog;
 
 #[cfg(test)]
 mod connect_tests;
@@ -43,7 +45,7 @@ pub use self::process::{enter_user_namespace, own_command, own_program, serve_ki
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 12;
+const ABILITIES: u32 = 13;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
@@ -59,6 +61,10 @@ const DEVICES: u32 = 10;
 const IMAGES: u32 = 11;
 /// From these abilities on, sysctls are set, and a container can see the processes of another one.
 const SYSCTLS_AND_TARGETS: u32 = 12;
+/// From these abilities on, volumes are copied.
+const COPIES: u32 = 13;
+/// From these abilities on, the supervisor can feed a watchdog.
+const WATCHDOG: u32 = 13;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

@@ -15,6 +15,8 @@ macro_rules! pause_checks {
             pause_tests::the_paused_containers_of_a_finished_pod_are_killed,
             pause_tests::the_delay_and_the_pause_limit_hold_without_an_agent,
             pause_tests::paused_containers_after_the_death_of_their_supervisor,
+            copy_tests::a_lease_that_ends_during_a_clone_leaves_the_pod_frozen,
+            copy_tests::a_freeze_ends_at_its_limit_and_with_its_supervisor,
         );
     };
 }

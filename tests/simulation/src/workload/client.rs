@@ -354,7 +354,10 @@ impl Player {
             indexed: self.below(2) == 0,
         };
         let milliseconds = if is_long { 4_000 } else { 50 } + self.below(milliseconds_max);
-        let job = manifests::job(&name, &submitted, milliseconds, has_claim);
+        let mut job = manifests::job(&name, &submitted, milliseconds, has_claim);
+        if has_claim && self.has(Feature::Rollouts) && self.below(2) == 0 {
+            manifests::add_clone(&mut job, "data-ledger-0");
+        }
         self.evidence.notes().jobs.insert(name, submitted);
         self.create(&job).await;
     }

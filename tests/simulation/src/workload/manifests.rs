@@ -134,6 +134,17 @@ fn mount_data(template: &mut Value) {
     template["spec"]["containers"][0]["volumeMounts"] = mount;
 }
 
+/// Gives each pod of a Job an ephemeral clone of the claim `source`.
+pub(super) fn add_clone(job: &mut Object, source: &str) {
+    let mut spec = claim_spec();
+    spec["dataSource"] = json!({"kind": "PersistentVolumeClaim", "name": source});
+    let mut manifest = serde_json::to_value(&*job).expect("objects are JSON");
+    let pod = &mut manifest["spec"]["template"]["spec"];
+    pod["volumes"] = json!([{"name": DATA, "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}]);
+    pod["containers"][0]["volumeMounts"] = json!([{"name": DATA, "mountPath": crate::world::CLONE_PATH}]);
+    *job = object(manifest);
+}
+
 /// The spec of a claim that names no class.
 fn claim_spec() -> Value {
     json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}})

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use bosun_core::admission::deletion;
 use bosun_core::kinds::persistent_volume::{self, STORAGE};
 use bosun_core::kinds::persistent_volume_claim::{self, PROTECTION, phase};
-use bosun_core::kinds::pod;
+use bosun_core::kinds::{external_deletion, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::{
-    best_volume, bind, choose_class, disk_bytes, gets_volume_with_pod, taken_bytes, why_unbound, with_volume,
+    best_volume, bind, choose_class, clones, disk_bytes, gets_volume_with_pod, provisioning, taken_bytes,
+    why_unbound, with_volume,
 };
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::scalars::Time;
@@ -71,7 +72,21 @@ fn completed(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> PersistentVo
 /// Binds a claim that has no volume, unless the scheduler does that.
 fn find_volume(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, now: Time, plan: &mut Plan) {
     let (key, uid) = (claim.key(), &claim.metadata().uid);
-    if gets_volume_with_pod(snapshot, claim) {
+    if let Some(provisioner) = provisioning::awaited_provisioner(snapshot, claim) {
+        // Only the scheduler knows whether a free volume suits the claim's pod.
+        let volume = best_volume(snapshot, claim).filter(|volume| {
+            persistent_volume::spec(volume).claim_ref.is_some() || !gets_volume_with_pod(snapshot, claim)
+        });
+        if let Some(volume) = volume {
+            plan.writes.extend(bind(claim, volume, now));
+        } else if let Some(write) = provisioning::ask(claim, provisioner) {
+            plan.writes.push(write);
+        } else {
+            plan.note(&key, uid, "ExternalProvisioning", why_unbound(snapshot, claim));
+        }
+    } else if let Err(why) = clones::source(snapshot, claim) {
+        plan.warn(&key, uid, "ProvisioningFailed", why);
+    } else if gets_volume_with_pod(snapshot, claim) {
         let message = why_unbound(snapshot, claim);
         plan.note(&key, uid, "WaitForFirstConsumer", message);
     } else if let Some(volume) = best_volume(snapshot, claim) {
@@ -139,6 +154,9 @@ fn check_volume(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, plan: &
         granted.status.get_or_insert_default().capacity.extend([capacity]);
         plan.writes.push(Write::replace(&volume.clone().into(), larger));
         plan.writes.push(Write::replace(&claim.clone().into(), granted));
+    } else if let Some(provisioner) = external_deletion::provisioner(volume) {
+        let message = format!("waiting for the resizer of {provisioner:?} to expand the volume to {size}");
+        plan.note(&key, uid, "ExternalExpanding", message);
     } else {
         let message =
             format!("PersistentVolume {name:?} cannot grow to {size}: its node has not enough room");

@@ -10,6 +10,7 @@ use bosun_core::state::{Snapshot, Write};
 use bosun_proto::apps_v1::{Deployment, ReplicaSet};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
+use bosun_proto::volumes::claims_of;
 use bosun_proto::{Kind, Resource};
 use bosun_scheduler::quota_line;
 use prost::Message as _;
@@ -45,7 +46,7 @@ fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
     let owner = owner.and_then(|key| snapshot.find_key::<Deployment>(&key));
     let strategy = owner.and_then(|owner| deployment::spec(owner).strategy.as_ref());
     let recreates = strategy.is_some_and(|strategy| strategy.r#type == deployment::RECREATE);
-    pod::is_ending_unconfirmed(pod) || (recreates && !pod::claims_named_by(pod).is_empty())
+    pod::is_ending_unconfirmed(pod) || (recreates && claims_of(pod).any(|claim| !claim.is_ephemeral))
 }
 
 struct ReplicaSetDecision<'a, O> {

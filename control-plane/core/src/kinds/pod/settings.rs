@@ -6,6 +6,7 @@ use bosun_proto::core_v1::{
     Container, LocalObjectReference, Pod, PodSpec, ServiceAccount, ServiceAccountTokenProjection,
     VolumeSource,
 };
+use bosun_proto::volumes::claims_of;
 use bosun_proto::{Key, Kind, Resource};
 
 use super::spec;
@@ -45,16 +46,11 @@ pub fn projected_tokens(spec: &PodSpec) -> impl Iterator<Item = &ServiceAccountT
     projections.filter_map(|projection| projection.service_account_token.as_ref())
 }
 
-/// The PersistentVolumeClaims that the pod's volumes name, whether or not they exist.
+/// The PersistentVolumeClaims of the pod's volumes, also of `ephemeral` ones, whether or not they exist.
 pub fn claims_named_by(pod: &Pod) -> BTreeSet<Key> {
-    let volumes = spec(pod).volumes.iter();
-    let claims = volumes.filter_map(|volume| {
-        let source = volume.volume_source.as_ref()?;
-        source.persistent_volume_claim.as_deref()
-    });
     let namespace = &pod.metadata().namespace;
-    claims
-        .map(|claim| Key::new(Kind::PersistentVolumeClaim, namespace, &claim.claim_name))
+    claims_of(pod)
+        .map(|claim| Key::new(Kind::PersistentVolumeClaim, namespace, &claim.name))
         .collect()
 }
 

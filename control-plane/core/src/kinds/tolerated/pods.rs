@@ -3,7 +3,10 @@
 use bosun_proto::core_v1::{Container, PodSpec};
 
 use super::Problem;
+use crate::kinds::persistent_volume_claim::check_claim_spec;
 use crate::kinds::pod::DEFAULT_GRACE_SECONDS;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// A field of a container, whether it is wrong, and why.
 type Rule = (&'static str, fn(&PodSpec, &Container) -> bool, &'static str);
@@ -33,7 +36,7 @@ const RULES: [Rule; 4] = [
 
 /// The paths begin below the spec.
 pub(super) fn problems(spec: &PodSpec) -> Vec<Problem> {
-    let mut found = Vec::new();
+    let mut found = of_claim_templates(spec);
     for (list, containers) in [
         ("initContainers", &spec.init_containers),
         ("containers", &spec.containers),
@@ -85,6 +88,38 @@ fn propagates_without_privilege(_: &PodSpec, container: &Container) -> bool {
     let mut mounts = container.volume_mounts.iter();
     privileged != Some(true)
         && mounts.any(|mount| mount.mount_propagation.as_deref() == Some("Bidirectional"))
+}
+
+fn of_claim_templates(spec: &PodSpec) -> Vec<Problem> {
+    let errors = Check::collect(|check| {
+        check.each("volumes", &spec.volumes, |check, volume| {
+            let source = volume.volume_source.as_ref();
+            let claim = source.and_then(|source| {
+                source
+                    .ephemeral
+                    .as_ref()?
+                    .volume_claim_template
+                    .as_ref()?
+                    .spec
+                    .as_ref()
+            });
+            let Some(claim) = claim else { return };
+            check.at("ephemeral.volumeClaimTemplate.spec", |check| {
+                check_claim_spec(check, claim);
+                if let Some(class) = claim
+                    .volume_attributes_class_name
+                    .as_deref()
+                    .filter(|class| !class.is_empty())
+                {
+                    check.text("volumeAttributesClassName", names::dns_subdomain(class));
+                }
+            });
+        });
+    });
+    errors
+        .into_iter()
+        .map(|error| (error.field, error.message))
+        .collect()
 }
 
 fn has_unknown_claim(spec: &PodSpec, container: &Container) -> bool {

@@ -24,8 +24,7 @@ const REQUIRED: &[(&str, &[&str])] = &[
     (".spec.nodeAffinity", &["required"]),
     (".status.conditions", &["type", "status"]),
     (".sysctls", &["name"]),
-    (".volumeClaimTemplate.spec", &["accessModes", "resources"]),
-    (".volumeClaimTemplate.spec.resources", &["requests"]),
+    (".volumeClaimTemplate.spec.dataSource", &["kind", "name"]),
     (".volumes.ephemeral", &["volumeClaimTemplate"]),
 ];
 
@@ -79,7 +78,7 @@ const FORMS: &[(&str, Rule<str>)] = &[
     ),
     (".configMapKeyRef.key", names::data_key),
     (".configMapKeyRef.name", names::dns_subdomain),
-    (".csi.driver", csi_driver),
+    (".csi.driver", names::csi_driver),
     (".devicePath", |path| {
         names::path_below(path.trim_start_matches('/'))
     }),
@@ -238,12 +237,6 @@ fn address_range(range: &str) -> Option<String> {
     };
     (is_first_of_range() != Some(true))
         .then(|| "write a range by its first address, such as 10.1.0.0/24".into())
-}
-
-fn csi_driver(name: &str) -> Option<String> {
-    let is_too_long = name.len() > names::LABEL_MAX;
-    let too_long = is_too_long.then(|| format!("use at most {} letters", names::LABEL_MAX));
-    too_long.or_else(|| names::dns_subdomain(&name.to_lowercase()))
 }
 
 fn finalizer(name: &str) -> Option<String> {

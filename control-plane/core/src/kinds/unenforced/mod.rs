@@ -32,7 +32,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
         path: "volumes",
         is_set: |spec| spec.volumes.iter().any(|volume| !is_known_volume(volume)),
         effect: "has a type that no node knows: containers that mount it do not start; there are persistentVolumeClaim, \
-                 emptyDir, hostPath, nfs, configMap, secret, downwardAPI and projected, the last one without certificates",
+                 ephemeral, emptyDir, hostPath, nfs, configMap, secret, downwardAPI and projected, the last one without certificates",
     },
     Field {
         path: "schedulerName",
@@ -327,6 +327,7 @@ fn is_known_volume(volume: &Volume) -> bool {
         || source.secret.is_some()
         || source.downward_api.is_some()
         || source.persistent_volume_claim.is_some()
+        || source.ephemeral.is_some()
         || source.nfs.is_some()
 }
 

@@ -112,6 +112,18 @@ kind: PersistentVolume
 metadata: {name: volume}
 spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /data}}
 ---
+apiVersion: storage.k8s.io/v1
+kind: VolumeAttachment
+metadata: {name: csi-abababababababababababababababababababababababababababababababab}
+spec: {attacher: disks.example.com, nodeName: n1, source: {persistentVolumeName: gone}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: scratch}
+spec:
+  containers: [{name: main, image: busybox, command: [sleep]}]
+  volumes: [{name: v, ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}}}}]
+---
 apiVersion: v1
 kind: ResourceQuota
 metadata: {name: quota}

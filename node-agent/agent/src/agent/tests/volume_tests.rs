@@ -2,7 +2,7 @@
 
 use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{ClaimedVolume, RemoveVolumes, Settings, VolumeRemoval, VolumeReport};
+use bosun_proto::node::{ClaimedVolume, CloneOrder, RemoveVolumes, Settings, VolumeRemoval, VolumeReport};
 use bosun_proto::volumes::{LOCAL_PROVISIONER, PROVISIONED_BY};
 
 use crate::pod::testing::pod;
@@ -20,6 +20,7 @@ fn claimed(path: &str) -> Event {
         claim: "data".to_owned(),
         claim_uid: "c".to_owned(),
         volume: Some(volume),
+        ..ClaimedVolume::default()
     };
     Event::Settings(Settings {
         claimed_volumes: vec![claimed],
@@ -76,4 +77,55 @@ async fn data_is_written_when_the_servers_know_where_and_goes_by_their_order() {
     };
     assert_eq!(volume_report(&mut rig).await, expected);
     assert!(!files.exists());
+}
+
+/// The order to fill the volume of the claim `data` from the volume `source`.
+fn clone_order(failure: &str) -> Event {
+    let mut event = claimed("");
+    if let Event::Settings(settings) = &mut event {
+        settings.claimed_volumes[0].clone_order = Some(CloneOrder {
+            source_volume: "source".to_owned(),
+            source_claim: "original".to_owned(),
+            freeze_seconds: 10,
+            failure: failure.to_owned(),
+        });
+    }
+    event
+}
+
+fn write_source(rig: &Rig, content: &str) {
+    let source = rig.directory.path().join("persistent-volumes/source");
+    std::fs::create_dir_all(source.join("files")).unwrap();
+    std::fs::write(source.join("owner"), "s o\n").unwrap();
+    std::fs::write(source.join("files/data"), content).unwrap();
+}
+
+#[tokio::test]
+async fn a_repeated_order_does_not_clone_again() {
+    let mut rig = Rig::new().await;
+    rig.full_set(vec![pod_with_claim("true", "/data")], &[]).await;
+    for content in ["first", "second"] {
+        write_source(&rig, content);
+        rig.send(clone_order("")).await;
+        let report = volume_report(&mut rig).await;
+        assert_eq!(report.clone_failure, "");
+        assert_eq!(std::fs::read_to_string(report.path + "/data").unwrap(), "first");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_clone_is_not_tried_again_and_fails_its_pod() {
+    let mut rig = Rig::new().await;
+    rig.send(clone_order("")).await;
+    rig.full_set(vec![pod_with_claim("true", "/data")], &[]).await;
+    let failed = volume_report(&mut rig).await;
+    assert!(failed.clone_failure.contains("No such file"), "{failed:?}");
+    write_source(&rig, "late");
+    rig.send(clone_order("")).await;
+    assert_eq!(volume_report(&mut rig).await, failed);
+    rig.send(clone_order("the reason")).await;
+    let state = rig.until("a", "Failed").await.container_statuses[0].state.clone();
+    let ended = state.unwrap().terminated.unwrap();
+    assert_eq!((&*ended.reason, &*ended.message), ("CloneFailed", "the reason"));
+    assert!(!rig.directory.path().join("persistent-volumes/pvc-1").exists());
 }

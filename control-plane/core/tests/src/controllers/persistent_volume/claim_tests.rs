@@ -79,7 +79,7 @@ fn ask_for(fixture: &mut Fixture, claim: &str, size: &str) {
     fixture.settle();
 }
 
-fn why_it_waits(fixture: &Fixture, name: &str) -> String {
+pub(super) fn why_it_waits(fixture: &Fixture, name: &str) -> String {
     let pod = fixture.get::<Pod>(name);
     pod::condition(&pod, "PodScheduled").map_or_else(String::new, |condition| condition.message.clone())
 }

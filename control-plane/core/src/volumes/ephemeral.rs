@@ -1,0 +1,43 @@
+//! The claims of `ephemeral` volumes. Each belongs to one pod; from its creation on, it is a claim like any other.
+
+use bosun_proto::Resource;
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use bosun_proto::volumes::claims_of;
+
+use super::clones::FORMAT;
+use crate::kinds::controller_of;
+use crate::state::Snapshot;
+
+/// The annotation of a directory that was created for an `ephemeral` volume.
+pub(super) const EPHEMERAL: &str = "bosun.dev/ephemeral";
+
+/// Whether the pod has an `ephemeral` volume.
+pub fn is_in(pod: &Pod) -> bool {
+    claims_of(pod).any(|claim| claim.is_ephemeral)
+}
+
+/// Whether this is the name of the claim of one of the pod's `ephemeral` volumes.
+pub fn is_named(pod: &Pod, name: &str) -> bool {
+    claims_of(pod).any(|claim| claim.is_ephemeral && claim.name == name)
+}
+
+/// Whether the claim was created for the pod. A pod uses no other claim for an `ephemeral` volume. Source: Kubernetes.
+pub fn belongs_to(claim: &PersistentVolumeClaim, pod: &Pod) -> bool {
+    controller_of(claim.metadata()).is_some_and(|owner| owner.uid == pod.metadata().uid)
+}
+
+/// Whether the volume is a directory whose data nobody needs after its pod.
+pub fn is_directory(volume: &PersistentVolume) -> bool {
+    volume.metadata().annotations.contains_key(EPHEMERAL)
+}
+
+/// Why a pod waits whose claim of this name does not exist.
+pub(super) fn why_missing(snapshot: &Snapshot, name: &str) -> String {
+    if snapshot.entry_format() < FORMAT {
+        "ephemeral volumes need newer servers; upgrade all of them".into()
+    } else {
+        format!(
+            "persistentvolumeclaim {name:?} of an ephemeral volume is not created yet; if that lasts, the pod's Events say why"
+        )
+    }
+}

@@ -9,6 +9,7 @@
 mod chaos;
 mod connections;
 mod cp;
+mod csi;
 mod fencing;
 mod full_disks;
 mod image_choice;

@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The layers of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &str); 33] = [
+const ALLOWED: [(&str, &str); 34] = [
     ("proto", ""),
     ("proto/generator", ""),
     ("libraries/host", ""),

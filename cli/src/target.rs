@@ -320,7 +320,7 @@ mod tests {
         let cases = [
             ("", "name what to act on"),
             ("jbos", "Did you mean \"jobs\"?"),
-            ("csinodes", "use local volumes or NFS"),
+            ("vac", "put the parameters into a StorageClass"),
             ("widgets", "The kinds are:"),
             ("pod/x y", "all must be"),
             ("pod/", "KIND/NAME"),

@@ -39,7 +39,7 @@ const ADDRESSES: &str = "leave it out; `bosun server --service-cidr` sets the ra
 const OWN: &str = "leave it out, because it is about the servers of Kubernetes";
 const LOGINS: &str = "use `bosun invite` for people and programs";
 const DEVICES: &str = "choose nodes with the device by a nodeSelector";
-const STORAGE: &str = "use local volumes or NFS";
+const STORAGE: &str = "put the parameters into a StorageClass";
 
 absent_kinds! {
     ComponentStatus "" "v1" "componentstatuses" "cs" cluster OWN;
@@ -52,8 +52,6 @@ absent_kinds! {
     ResourceClaim "resource.k8s.io" "v1" "resourceclaims" "" namespaced DEVICES;
     ResourceClaimTemplate "resource.k8s.io" "v1" "resourceclaimtemplates" "" namespaced DEVICES;
     ResourceSlice "resource.k8s.io" "v1" "resourceslices" "" cluster DEVICES;
-    CSINode "storage.k8s.io" "v1" "csinodes" "" cluster STORAGE;
-    VolumeAttachment "storage.k8s.io" "v1" "volumeattachments" "" cluster STORAGE;
     VolumeAttributesClass "storage.k8s.io" "v1" "volumeattributesclasses" "vac" cluster STORAGE;
 }
 

@@ -68,6 +68,8 @@ macro_rules! for_each_kind {
             49 ApiService api_service apiregistration::v1 spec_and_status ["apiregistration.k8s.io" "apiservices" "apiservice" [] cluster ["api-extensions"] 7];
             50 CsiDriver csi_driver storage::v1 plain ["storage.k8s.io" "csidrivers" "csidriver" [] cluster [] 7];
             51 CsiStorageCapacity csi_storage_capacity storage::v1 plain ["storage.k8s.io" "csistoragecapacities" "csistoragecapacity" [] namespaced [] 7];
+            52 CsiNode csi_node storage::v1 spec_and_status ["storage.k8s.io" "csinodes" "csinode" [] cluster [] 8];
+            53 VolumeAttachment volume_attachment storage::v1 spec_and_status ["storage.k8s.io" "volumeattachments" "volumeattachment" [] cluster [] 8];
         }
     };
 }
@@ -79,6 +81,9 @@ macro_rules! kind_name {
     };
     (CsiDriver) => {
         "CSIDriver"
+    };
+    (CsiNode) => {
+        "CSINode"
     };
     (CsiStorageCapacity) => {
         "CSIStorageCapacity"

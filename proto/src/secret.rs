@@ -8,7 +8,7 @@ use crate::core_v1::Secret;
 use crate::json::SchemaError;
 use crate::kind::Kind;
 use crate::log::BackupHead;
-use crate::node::ProjectedToken;
+use crate::node::{CsiVolume, ProjectedToken};
 
 impl fmt::Debug for Secret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -33,6 +33,17 @@ impl fmt::Debug for InvitationProof {
         formatter
             .debug_struct("InvitationProof")
             .field("invitation", &self.invitation)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for CsiVolume {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("CsiVolume")
+            .field("obstacle", &self.obstacle)
+            .field("attachment_uid", &self.attachment_uid)
+            .field("expand_to_bytes", &self.expand_to_bytes)
             .finish_non_exhaustive()
     }
 }

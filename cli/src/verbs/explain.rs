@@ -201,7 +201,7 @@ mod tests {
         for (path, expected) in [
             ("job.spec.completion", "did you mean \"completions\"?"),
             ("job.metadata.name.x", "job.metadata.name has no field \"x\""),
-            ("csinodes", "use local volumes or NFS"),
+            ("vac", "put the parameters into a StorageClass"),
         ] {
             let told = explain(path, false).unwrap_err().to_string();
             assert!(told.contains(expected), "{told}");

@@ -56,6 +56,7 @@ pub(crate) fn write(folder: &Path, files: FileDescriptorSet) -> Result<(), Box<d
         ".bosun.api.v1.DataKey",
         ".bosun.api.v1.BackupPart",
         ".bosun.log.v1.BackupHead",
+        ".bosun.node.v1.CsiVolume",
         ".bosun.node.v1.ProjectedToken",
     ]);
     for path in SHARED {

@@ -8,8 +8,9 @@ use bosun_core::admission::missing_account;
 use bosun_core::kinds::{self, job, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
+use bosun_core::volumes::{PodVolumes, provisioning};
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
+use bosun_proto::core_v1::{Node, NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
@@ -92,6 +93,29 @@ pub(crate) fn unschedulable(
     if !is_said {
         plan.warn(&pod.key(), &pod.metadata().uid, "FailedScheduling", message);
     }
+    plan
+}
+
+/// Asks external provisioners for the volumes that the pod lacks, and keeps the node for the pod meanwhile.
+pub(crate) fn provision(pod: &Arc<Pod>, volumes: &PodVolumes, node: &Node, now: Time) -> Plan {
+    let name = node.metadata().name.as_str();
+    let claims = volumes.to_provision(node);
+    let message = match claims.first() {
+        Some((claim, provisioner)) => format!(
+            "Waiting for the external provisioner {provisioner:?} to create the volume of persistentvolumeclaim {:?} for node {name}.",
+            claim.metadata().name
+        ),
+        None => "Other pods of the gang wait for their volumes.".to_owned(),
+    };
+    let nominated = if pod::needs_node(pod) { name } else { "" };
+    let mut plan = unschedulable(pod, &message, nominated, false, now);
+    // Nothing has failed, and the claim has Events.
+    plan.notes.clear();
+    plan.writes.extend(
+        claims
+            .iter()
+            .filter_map(|(claim, _)| provisioning::select_node(claim, name)),
+    );
     plan
 }
 

@@ -1,4 +1,4 @@
-//! CSIDrivers. They are stored so that charts install; no driver is called. Source of the rules: Kubernetes.
+//! CSIDrivers: how the volumes of a driver are attached and mounted. Source of the rules: Kubernetes.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use bosun_proto::Resource;
 use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::{CsiDriver, CsiDriverSpec};
+use bosun_proto::volumes::DETACH_FENCES;
 
 use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
@@ -70,7 +71,50 @@ impl Rules for CsiDriver {
     }
 
     fn warnings(&self) -> Vec<String> {
-        vec!["spec is ignored: Bosun calls no CSI drivers, so their volumes are not mounted; use local volumes or NFS".into()]
+        let spec = spec(self);
+        let fences = self.metadata().annotations.get(DETACH_FENCES);
+        let ignored = [
+            (
+                !spec.token_requests.is_empty(),
+                "spec.tokenRequests",
+                "the driver gets no tokens of pods",
+            ),
+            (
+                spec.requires_republish == Some(true),
+                "spec.requiresRepublish",
+                "a volume is published once for each pod",
+            ),
+            (
+                spec.storage_capacity == Some(true),
+                "spec.storageCapacity",
+                "pods are not placed by the driver's free space",
+            ),
+            (
+                spec.se_linux_mount == Some(true),
+                "spec.seLinuxMount",
+                "mounts get no SELinux context",
+            ),
+            (
+                spec.node_allocatable_update_period_seconds.is_some(),
+                "spec.nodeAllocatableUpdatePeriodSeconds",
+                "the limit is read when the driver registers",
+            ),
+            (
+                spec.volume_lifecycle_modes.iter().any(|mode| mode == "Ephemeral"),
+                "spec.volumeLifecycleModes: Ephemeral",
+                "pods need a claim or an `ephemeral` volume",
+            ),
+            (
+                fences.is_some() && spec.attach_required == Some(false),
+                DETACH_FENCES,
+                "nothing is detached without spec.attachRequired",
+            ),
+        ];
+        ignored
+            .into_iter()
+            .filter(|(is_set, ..)| *is_set)
+            .map(|(_, field, why)| format!("{field} is ignored: {why}"))
+            .collect()
     }
 
     const COLUMNS: &'static [Column] = &[

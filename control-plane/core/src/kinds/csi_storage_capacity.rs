@@ -37,10 +37,7 @@ impl Rules for CsiStorageCapacity {
     }
 
     fn warnings(&self) -> Vec<String> {
-        vec![
-            "capacity is ignored: Bosun calls no CSI drivers, and does not place pods by their free space"
-                .into(),
-        ]
+        vec!["capacity is ignored: pods are not placed by the driver's free space".into()]
     }
 
     const COLUMNS: &'static [Column] = policy_rules::COLUMNS;

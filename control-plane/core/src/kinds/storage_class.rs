@@ -74,17 +74,17 @@ impl Rules for StorageClass {
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        if !is_local(self) && self.provisioner != NO_PROVISIONER {
+        if !is_local(self) && !is_external(self) && self.provisioner != NO_PROVISIONER {
             warnings.push(format!(
                 "provisioner: nothing here creates volumes for {:?}, so claims get only PersistentVolumes that somebody creates by \
-                 hand; use {LOCAL_PROVISIONER} for directories of the nodes",
+                 hand; use a CSI driver, or {LOCAL_PROVISIONER} for directories of the nodes",
                 self.provisioner
             ));
         }
         if is_local(self) && !self.parameters.is_empty() {
             warnings.push(format!("parameters have no effect with {LOCAL_PROVISIONER}"));
         }
-        if !self.mount_options.is_empty() {
+        if !self.mount_options.is_empty() && !is_external(self) {
             warnings.push("mountOptions have no effect: directories of nodes are not mounted".into());
         }
         warnings
@@ -128,6 +128,11 @@ pub fn is_default(class: &StorageClass) -> bool {
 /// Whether its volumes are directories that agents create.
 pub fn is_local(class: &StorageClass) -> bool {
     class.provisioner == LOCAL_PROVISIONER
+}
+
+/// Whether a program outside Bosun creates its volumes. Provisioners below `kubernetes.io/` are built into Kubernetes.
+pub fn is_external(class: &StorageClass) -> bool {
+    !is_local(class) && !class.provisioner.starts_with("kubernetes.io/")
 }
 
 /// Whether a claim gets its volume together with the node of its first pod, and not before.

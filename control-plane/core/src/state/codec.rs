@@ -35,6 +35,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// deleted, and no two definitions of a group share a name.
 /// 8: containers of finished pods have assumed ends, which older programs would take for real ones.
 /// The status of Notifications has outages.
+/// CSINodes and VolumeAttachments.
 pub const ENTRY_FORMAT: u32 = 8;
 
 /// From this format on, writes leave out parts of objects.

@@ -6,6 +6,7 @@
 //! [`Snapshot`]s, which are cheap to take (tens of nanoseconds) and never change.
 
 mod allocations;
+mod attachments;
 mod codec;
 mod creation_limit;
 mod definitions;

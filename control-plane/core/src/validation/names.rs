@@ -55,6 +55,13 @@ pub(crate) fn dns_subdomain(text: &str) -> Option<String> {
     ))
 }
 
+/// The name of a CSI driver.
+pub(crate) fn csi_driver(name: &str) -> Option<String> {
+    let is_too_long = name.len() > LABEL_MAX;
+    let too_long = is_too_long.then(|| format!("use at most {LABEL_MAX} letters"));
+    too_long.or_else(|| dns_subdomain(&name.to_lowercase()))
+}
+
 /// The key of a label, an annotation or a taint, a finalizer, a condition: `name` or `dns.name/name`.
 pub(crate) fn qualified_name(text: &str) -> Option<String> {
     let (prefix, name) = text

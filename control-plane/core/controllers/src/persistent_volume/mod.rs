@@ -101,7 +101,8 @@ fn claims_touched_by_volume(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
             lost.chain(growing.map(|claim| claim.key())).collect()
         }
         Some(new) if persistent_volume::status(&new).phase == persistent_volume::phase::BOUND => Vec::new(),
-        Some(_) => waiting_claims(snapshot),
+        // A provisioner reserves each new volume for its claim.
+        Some(new) => claim_of(&new).map_or_else(|| waiting_claims(snapshot), |claim| vec![claim]),
     }
 }
 

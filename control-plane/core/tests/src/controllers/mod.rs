@@ -3,6 +3,7 @@
 mod autoscaler_tests;
 mod controllers_tests;
 mod cron_job;
+mod csi;
 mod daemon_set_tests;
 mod deployment;
 mod garbage_collection;

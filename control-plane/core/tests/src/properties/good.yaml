@@ -289,6 +289,11 @@ metadata: {name: v1.example.com}
 spec: {group: example.com, version: v1, groupPriorityMinimum: 1, versionPriority: 1, service: {namespace: a, name: b}}
 ---
 apiVersion: storage.k8s.io/v1
+kind: VolumeAttachment
+metadata: {name: disk}
+spec: {attacher: disks.example.com, nodeName: n1, source: {persistentVolumeName: disk}}
+---
+apiVersion: storage.k8s.io/v1
 kind: CSIStorageCapacity
 metadata: {name: free}
 storageClassName: fast

@@ -120,8 +120,9 @@ const CREATED_BY_PUT: [Kind; 10] = [
 const NEED_VERSION: [Kind; 2] = [Kind::Lease, Kind::PodDisruptionBudget];
 const NO_VERSION: &str = "metadata.resourceVersion: Kubernetes would refuse this: set it, or the update overwrites changes that you have not read";
 /// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
-const RETURNED_WHEN_GONE: [Kind; 9] = [
+const RETURNED_WHEN_GONE: [Kind; 11] = [
     Kind::CsiDriver,
+    Kind::CsiNode,
     Kind::PersistentVolume,
     Kind::PersistentVolumeClaim,
     Kind::Pod,
@@ -130,6 +131,7 @@ const RETURNED_WHEN_GONE: [Kind; 9] = [
     Kind::Service,
     Kind::ServiceAccount,
     Kind::StorageClass,
+    Kind::VolumeAttachment,
 ];
 
 impl Rest {

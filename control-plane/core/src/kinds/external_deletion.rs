@@ -1,0 +1,51 @@
+//! The reclaim policy `Delete` of PersistentVolumes whose data an external provisioner deletes.
+//!
+//! Releases up to 0.4.0 answered such a volume with the warning that `Delete` "is treated like Retain". Admission marks each volume
+//! that gets the policy without that promise, and the volume controller sets the others to `Retain`.
+
+use bosun_proto::Resource;
+use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::volumes::{LOCAL_PROVISIONER, PROVISIONED_BY, csi_source};
+
+use super::persistent_volume::{self, DELETE};
+
+/// The annotation of a volume whose policy `Delete` is meant.
+const MARK: &str = "bosun.dev/deleted-by-provisioner";
+
+/// The external provisioner that is responsible for a volume. That of a CSI driver also deletes volumes that were created by hand.
+pub fn provisioner(volume: &PersistentVolume) -> Option<&str> {
+    let named = volume.metadata().annotations.get(PROVISIONED_BY);
+    let name = named.or(csi_source(volume).map(|source| &source.driver))?;
+    (name != LOCAL_PROVISIONER).then_some(name)
+}
+
+/// Whether an external provisioner deletes the data once the volume is released.
+pub(super) fn applies(volume: &PersistentVolume) -> bool {
+    persistent_volume::spec(volume).persistent_volume_reclaim_policy == DELETE
+        && provisioner(volume).is_some()
+}
+
+/// Whether a provisioner would delete the data, although an earlier release has promised to keep it.
+pub fn breaks_promise(volume: &PersistentVolume) -> bool {
+    applies(volume) && !volume.metadata().annotations.contains_key(MARK)
+}
+
+/// Records that the volume's policy is meant.
+pub(super) fn mark(volume: &mut PersistentVolume) {
+    if applies(volume) {
+        volume
+            .metadata_mut()
+            .annotations
+            .insert(MARK.into(), "true".into());
+    } else if volume.metadata().annotations.contains_key(MARK) {
+        volume.metadata_mut().annotations.remove(MARK);
+    }
+}
+
+/// The warning for an update that chooses `Delete`, as an old manifest does.
+pub(super) fn warning(old: &PersistentVolume, new: &PersistentVolume) -> Option<String> {
+    let provisioner = provisioner(new).filter(|_| applies(new) && !applies(old))?;
+    Some(format!(
+        "spec.persistentVolumeReclaimPolicy: with {DELETE}, {provisioner} deletes the data as soon as the volume's claim is gone"
+    ))
+}

@@ -25,6 +25,7 @@ const REQUIRED: &[(&str, &[&str])] = &[
     (".status.conditions", &["type", "status"]),
     (".sysctls", &["name"]),
     (".volumeClaimTemplate.spec.dataSource", &["kind", "name"]),
+    (".volumeClaimTemplates.spec.dataSource", &["kind", "name"]),
     (".volumes.ephemeral", &["volumeClaimTemplate"]),
 ];
 

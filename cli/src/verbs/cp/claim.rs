@@ -206,7 +206,7 @@ async fn create(client: &Client, namespace: &str, mut pod: Value) -> Result<Key>
 }
 
 /// The amount nearest to `wanted` that the LimitRanges allow.
-fn within(ranges: &[Arc<LimitRange>], resource: &str, wanted: &str) -> Result<String> {
+pub(in crate::verbs) fn within(ranges: &[Arc<LimitRange>], resource: &str, wanted: &str) -> Result<String> {
     let mut chosen = &Quantity {
         string: wanted.to_owned(),
     };

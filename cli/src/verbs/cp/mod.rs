@@ -4,7 +4,7 @@
 //! end, [`archive`] the local one, and [`claim`] provides a container for a claim.
 
 mod archive;
-mod claim;
+pub(super) mod claim;
 mod container;
 mod merge;
 mod pack;

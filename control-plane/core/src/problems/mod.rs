@@ -22,6 +22,7 @@ use crate::kinds::pod::NODE_NOT_READY;
 use crate::kinds::problem::{self, Problem, Severity};
 use crate::kinds::{job, node, persistent_volume_claim, pod};
 use crate::state::Snapshot;
+use crate::volumes::maintenance;
 
 /// At most this many unready pods of one object are looked at.
 const PODS_READ_MAX: usize = 1_000;
@@ -57,7 +58,10 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         | Object::StatefulSet(_)
         | Object::DaemonSet(_) => workloads::of(snapshot, object),
         Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
-            "Bound" => None,
+            "Bound" => maintenance::condition(claim).map(|condition| {
+                let message = maintenance::explain(snapshot, claim);
+                Problem::new(Severity::Waiting, maintenance::MAINTENANCE, &message, condition.last_transition_time)
+            }),
             "Lost" => {
                 let since = object.metadata().creation_timestamp;
                 Some(Problem::new(

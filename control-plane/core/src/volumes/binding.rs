@@ -15,7 +15,7 @@ use bosun_proto::{Kind, Object, Resource};
 
 use crate::kinds::persistent_volume::{self, HOSTNAME_LABEL, STORAGE};
 use crate::kinds::persistent_volume_claim;
-use crate::state::Write;
+use crate::state::{Snapshot, Write};
 
 /// The writes that give a claim a volume which exists.
 pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, now: Time) -> [Write; 2] {
@@ -53,7 +53,18 @@ pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
     status.last_phase_transition_time = Some(now);
 }
 
-fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
+/// Whether the claim with this uid has left the volume for good: the claim is gone, or is bound to another volume. Source: Kubernetes.
+pub fn is_released(snapshot: &Snapshot, volume: &PersistentVolume, claim_uid: &str) -> bool {
+    snapshot.by_uid(claim_uid).is_none_or(|owner| {
+        PersistentVolumeClaim::from_object(owner).is_some_and(|claim| {
+            let named = &persistent_volume_claim::spec(claim).volume_name;
+            !named.is_empty() && *named != volume.metadata().name
+        })
+    })
+}
+
+/// The `claimRef` of a volume that belongs to this claim.
+pub fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
     let metadata = claim.metadata();
     ObjectReference {
         kind: Kind::PersistentVolumeClaim.info().kind.into(),

@@ -1,0 +1,27 @@
+# shellcheck shell=sh
+# Fills the empty volume at /data from a snapshot. Success tells the servers that the data is complete, verified and on disk.
+# It follows restic.sh. It takes no lock, because a dead machine may have left one.
+snapshot=$BOSUN_SNAPSHOT
+check_empty
+open_repository
+if [ "$(id -u)" = 0 ]; then
+    set -- "$snapshot" --target /
+else
+    # Without root, restic would change the owners and still succeed. The volume's own folder is not this user's.
+    owners=$(restic ls --no-lock --json "$snapshot" |
+        jq -nr 'reduce (inputs | select(.path // "" | startswith("/data/"))) as $file ({}; .["\($file.uid):\($file.gid)"] = 1) | keys[]')
+    [ -n "$owners" ] || fail "cannot list the files of the snapshot"
+    for owner in $owners; do
+        id -G | tr ' ' '\n' | sed "s/^/$(id -u):/" | grep -qx "$owner" ||
+            fail "the snapshot has files of $owner, which user $(id -u):$(id -g) cannot create; name their owner with --user and --group"
+    done
+    set -- "$snapshot:/data" --target /data
+fi
+restic restore --no-lock --sparse --verify "$@" &
+# The size of a snapshot includes its holes, so only the disk can tell whether the files fit.
+while kill -0 $! 2>/dev/null; do
+    sleep 0.2
+    check_room 0
+done
+wait $!
+sync -f /data

@@ -1,0 +1,77 @@
+//! The maintenance of a claim: no pod may use the claim until it has got the volume of its incoming claim. The controller of volume
+//! swaps begins and ends a maintenance. docs/design/volume-swap.md says why old and new data never mix.
+
+use std::sync::Arc;
+
+use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod};
+use bosun_proto::{Key, Resource};
+
+use crate::kinds::{is_controlled_by, persistent_volume_claim, pod};
+use crate::state::Snapshot;
+
+/// Ends the name of an incoming claim, and of the pod that fills it.
+pub const INCOMING_SUFFIX: &str = ".incoming";
+/// The annotation of an incoming claim with the command that has created it.
+pub const COMMAND: &str = "bosun.dev/command";
+/// The type of the condition that a claim has during its maintenance.
+pub const MAINTENANCE: &str = "Maintenance";
+
+/// The reasons of the condition.
+pub mod reason {
+    /// A pod or a node may still write to a volume.
+    pub const STOPPING: &str = "StoppingPods";
+    /// The old data no longer changes, and the copy is not complete.
+    pub const COPYING: &str = "WaitingForCopy";
+    /// The claim cannot take the new volume.
+    pub const REFUSED: &str = "SwapRefused";
+}
+
+/// The key of the incoming claim of a claim.
+pub fn incoming_key(claim: &Key) -> Key {
+    let name = format!("{}{INCOMING_SUFFIX}", claim.name);
+    Key::new(claim.kind, &claim.namespace, &name)
+}
+
+/// The condition of a claim that is under maintenance.
+pub fn condition(claim: &PersistentVolumeClaim) -> Option<&PersistentVolumeClaimCondition> {
+    let mut conditions = persistent_volume_claim::status(claim).conditions.iter();
+    conditions.find(|condition| condition.r#type == MAINTENANCE)
+}
+
+/// The pod that has filled, verified and synced the volume of an incoming claim.
+pub fn finished_copy<'a>(snapshot: &'a Snapshot, incoming: &PersistentVolumeClaim) -> Option<&'a Arc<Pod>> {
+    let metadata = incoming.metadata();
+    let filler = snapshot.find::<Pod>(&metadata.namespace, &metadata.name)?;
+    let has_succeeded = pod::status(filler).phase == pod::phase::SUCCEEDED;
+    (has_succeeded && is_controlled_by(filler.metadata(), metadata)).then_some(filler)
+}
+
+/// Whether the pod works on the copy for this incoming claim, and so may use the old volume.
+pub fn is_copying(snapshot: &Snapshot, incoming: &PersistentVolumeClaim, pod: &Pod) -> bool {
+    is_controlled_by(pod.metadata(), incoming.metadata()) && finished_copy(snapshot, incoming).is_none()
+}
+
+/// Fails with the reason if a maintenance keeps the pod from the claim.
+pub(super) fn check(snapshot: &Snapshot, claim: &PersistentVolumeClaim, pod: &Pod) -> Result<(), String> {
+    let Some(condition) = condition(claim) else {
+        return Ok(());
+    };
+    let incoming = snapshot.find_key::<PersistentVolumeClaim>(&incoming_key(&claim.key()));
+    if condition.reason == reason::COPYING
+        && incoming.is_some_and(|incoming| is_copying(snapshot, incoming, pod))
+    {
+        return Ok(());
+    }
+    Err(explain(snapshot, claim))
+}
+
+/// Says which command keeps a claim under maintenance, and what a user can do.
+pub(crate) fn explain(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String {
+    let incoming = snapshot.find_key::<PersistentVolumeClaim>(&incoming_key(&claim.key()));
+    let command = incoming.and_then(|incoming| incoming.metadata().annotations.get(COMMAND));
+    format!(
+        "persistentvolumeclaim {:?} is under maintenance by `{}`; if that command was interrupted, repeat it, or undo it with --abort",
+        claim.metadata().name,
+        command.map_or("bosun volume", String::as_str)
+    )
+}

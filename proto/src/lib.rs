@@ -175,6 +175,12 @@ pub mod containerd {
     pub use crate::generated::containerd::services::tasks::v1::*;
 }
 
+/// `csi.v1` and `pluginregistration`: what agents say to CSI drivers and their registrars.
+pub mod csi {
+    pub use crate::generated::csi::v1::*;
+    pub use crate::generated::pluginregistration::*;
+}
+
 /// `bosun.log.v1`: what the raft log and the snapshots hold.
 pub mod log {
     pub use crate::generated::bosun::log::v1::*;

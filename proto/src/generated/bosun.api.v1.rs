@@ -4224,7 +4224,7 @@ pub mod jobs_server {
 pub struct Object {
     #[prost(
         oneof = "object::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53"
     )]
     pub kind: ::core::option::Option<object::Kind>,
 }
@@ -4538,6 +4538,18 @@ pub mod object {
                 super::super::super::super::k8s::io::api::storage::v1::CsiStorageCapacity,
             >,
         ),
+        #[prost(message, tag = "52")]
+        CsiNode(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::storage::v1::CsiNode,
+            >,
+        ),
+        #[prost(message, tag = "53")]
+        VolumeAttachment(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::storage::v1::VolumeAttachment,
+            >,
+        ),
     }
 }
 impl ::prost::Name for Object {
@@ -4606,6 +4618,8 @@ pub enum Kind {
     ApiService = 49,
     CsiDriver = 50,
     CsiStorageCapacity = 51,
+    CsiNode = 52,
+    VolumeAttachment = 53,
 }
 impl Kind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4668,6 +4682,8 @@ impl Kind {
             Self::ApiService => "API_SERVICE",
             Self::CsiDriver => "CSI_DRIVER",
             Self::CsiStorageCapacity => "CSI_STORAGE_CAPACITY",
+            Self::CsiNode => "CSI_NODE",
+            Self::VolumeAttachment => "VOLUME_ATTACHMENT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4729,6 +4745,8 @@ impl Kind {
             "API_SERVICE" => Some(Self::ApiService),
             "CSI_DRIVER" => Some(Self::CsiDriver),
             "CSI_STORAGE_CAPACITY" => Some(Self::CsiStorageCapacity),
+            "CSI_NODE" => Some(Self::CsiNode),
+            "VOLUME_ATTACHMENT" => Some(Self::VolumeAttachment),
             _ => None,
         }
     }

@@ -8,7 +8,7 @@ pub struct Hello {
     /// The version of the program.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 12")]
     pub purpose: ::core::option::Option<hello::Purpose>,
 }
 /// Nested message and enum types in `Hello`.
@@ -33,6 +33,10 @@ pub mod hello {
         Disk(super::DiskQuery),
         #[prost(message, tag = "11")]
         ImageSupport(super::ImageSupportQuery),
+        #[prost(message, tag = "20")]
+        Copy(super::CopyQuery),
+        #[prost(message, tag = "12")]
+        Watchdog(super::WatchdogQuery),
     }
 }
 impl ::prost::Name for Hello {
@@ -58,7 +62,8 @@ pub struct Welcome {
     /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
     /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
-    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target.
+    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target,
+    /// 13 for WatchdogQuery.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -718,6 +723,45 @@ impl ::prost::Name for DiskUsage {
         "/bosun.supervisor.v1.DiskUsage".into()
     }
 }
+/// Asks for a copy of a directory, made while its writers are frozen. CopyResult follows. The freeze ends with the connection.
+/// Supervisors from before this message say less than 13 as their abilities.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CopyQuery {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub source: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub target: ::prost::bytes::Bytes,
+    #[prost(message, repeated, tag = "3")]
+    pub writers: ::prost::alloc::vec::Vec<ContainerId>,
+    #[prost(uint64, tag = "4")]
+    pub freeze_limit_ms: u64,
+}
+impl ::prost::Name for CopyQuery {
+    const NAME: &'static str = "CopyQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.CopyQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.CopyQuery".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyResult {
+    /// Absent if the copy is complete and synced.
+    #[prost(string, optional, tag = "1")]
+    pub failure: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for CopyResult {
+    const NAME: &'static str = "CopyResult";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.CopyResult".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.CopyResult".into()
+    }
+}
 /// Does anything keep containers from starting?
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HealthQuery {}
@@ -745,6 +789,42 @@ impl ::prost::Name for Health {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.Health".into()
+    }
+}
+/// Says which watchdog device the supervisor is to feed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchdogQuery {
+    /// Without one, the supervisor turns its watchdog off as soon as no pod relies on it.
+    #[prost(string, optional, tag = "1")]
+    pub device: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for WatchdogQuery {
+    const NAME: &'static str = "WatchdogQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.WatchdogQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.WatchdogQuery".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchdogState {
+    /// The longest time from the end of a lease to the reset. 0 without a device.
+    #[prost(uint64, tag = "1")]
+    pub reset_seconds: u64,
+    /// Why the device cannot be used.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for WatchdogState {
+    const NAME: &'static str = "WatchdogState";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.WatchdogState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.WatchdogState".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -4586,6 +4586,7 @@ match field {
 "action" => self.action = ReadJson::read(value, unknown)?,
 "delaySeconds" => self.delay_seconds = ReadJson::read(value, unknown)?,
 "pauseLimitSeconds" => self.pause_limit_seconds = ReadJson::read(value, unknown)?,
+"watchdogSeconds" => self.watchdog_seconds = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -4594,6 +4595,7 @@ fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
 crate::json::write_entry(map, "action", &self.action)?;
 crate::json::write_entry(map, "delaySeconds", &self.delay_seconds)?;
 crate::json::write_entry(map, "pauseLimitSeconds", &self.pause_limit_seconds)?;
+crate::json::write_entry(map, "watchdogSeconds", &self.watchdog_seconds)?;
 Ok(())
 }
 }
@@ -11046,6 +11048,124 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiDriverSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiNode {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiNode);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiNode {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiNodeDriver {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"nodeID" => self.node_id = ReadJson::read(value, unknown)?,
+"topologyKeys" => self.topology_keys = ReadJson::read(value, unknown)?,
+"allocatable" => self.allocatable = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("nodeID", &self.node_id)?;
+crate::json::write_entry(map, "topologyKeys", &self.topology_keys)?;
+crate::json::write_entry(map, "allocatable", &self.allocatable)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiNodeDriver);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiNodeList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiNodeList);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiNodeList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiNodeSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"drivers" => self.drivers = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("drivers", &self.drivers)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiNodeSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiNodeStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"storageHealth" => self.storage_health = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "storageHealth", &self.storage_health)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiNodeStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiNodeStatus {
+fn drop_zero_times(&mut self) {
+self.storage_health.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.storage_health.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.storage_health.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -11172,6 +11292,68 @@ fn cut_times(&mut self) {
 self.items.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::StorageHealth {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"healthConditions" => self.health_conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "healthConditions", &self.health_conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::StorageHealth);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::StorageHealth {
+fn drop_zero_times(&mut self) {
+self.health_conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.health_conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.health_conditions.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::StorageHealthCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"status" => self.status = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"accessMode" => self.access_mode = ReadJson::read(value, unknown)?,
+"volumeMode" => self.volume_mode = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("status", &self.status)?;
+map.serialize_entry("reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "accessMode", &self.access_mode)?;
+crate::json::write_entry(map, "volumeMode", &self.volume_mode)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::StorageHealthCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::StorageHealthCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_transition_time);
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::TokenRequest {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -11188,6 +11370,176 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::TokenRequest);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeAttachment {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeAttachment);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::VolumeAttachment {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"persistentVolumeName" => self.persistent_volume_name = ReadJson::read(value, unknown)?,
+"inlineVolumeSpec" => self.inline_volume_spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "persistentVolumeName", &self.persistent_volume_name)?;
+crate::json::write_entry(map, "inlineVolumeSpec", &self.inline_volume_spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSource);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"attacher" => self.attacher = ReadJson::read(value, unknown)?,
+"source" => self.source = ReadJson::read(value, unknown)?,
+"nodeName" => self.node_name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("attacher", &self.attacher)?;
+crate::json::write_entry(map, "source", &self.source)?;
+map.serialize_entry("nodeName", &self.node_name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"attached" => self.attached = ReadJson::read(value, unknown)?,
+"attachmentMetadata" => self.attachment_metadata = ReadJson::read(value, unknown)?,
+"attachError" => self.attach_error = ReadJson::read(value, unknown)?,
+"detachError" => self.detach_error = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("attached", &self.attached)?;
+crate::json::write_entry(map, "attachmentMetadata", &self.attachment_metadata)?;
+crate::json::write_entry(map, "attachError", &self.attach_error)?;
+crate::json::write_entry(map, "detachError", &self.detach_error)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus {
+fn drop_zero_times(&mut self) {
+self.attach_error.drop_zero_times();
+self.detach_error.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.attach_error.has_finer_times()
+|| self.detach_error.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.attach_error.cut_times();
+self.detach_error.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeError {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"time" => self.time = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"errorCode" => self.error_code = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "time", &self.time)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "errorCode", &self.error_code)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeError);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::VolumeError {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::VolumeNodeResources {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"count" => self.count = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "count", &self.count)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeNodeResources);
 impl crate::json::Message for crate::generated::k8s::io::api::authentication::v1::TokenRequest {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

@@ -3888,6 +3888,9 @@ pub struct NodeLossPolicy {
     /// How long it may stay paused before it is killed.
     #[prost(int32, tag = "3")]
     pub pause_limit_seconds: i32,
+    /// How long after it is stopped its node has released its volumes, or is reset by a watchdog. It is replaced that much later.
+    #[prost(int32, tag = "4")]
+    pub watchdog_seconds: i32,
 }
 impl ::prost::Name for NodeLossPolicy {
     const NAME: &'static str = "NodeLossPolicy";

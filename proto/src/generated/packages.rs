@@ -40,6 +40,11 @@ pub mod containerd {
         }
     }
 }
+pub mod csi {
+    pub mod v1 {
+        include!("csi.v1.rs");
+    }
+}
 pub mod k8s {
     pub mod io {
         pub mod api {
@@ -195,6 +200,9 @@ pub mod openapi {
     pub mod v2 {
         include!("openapi.v2.rs");
     }
+}
+pub mod pluginregistration {
+    include!("pluginregistration.rs");
 }
 pub mod runtime {
     pub mod v1 {

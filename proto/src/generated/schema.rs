@@ -1454,6 +1454,7 @@ static M192: Message = Message { name: "io.k8s.api.core.v1.NodeLossPolicy", desc
 Field { name: "action", description: "wait, pause, stop or keep.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "delaySeconds", description: "How much later than other pods it is paused or stopped, and replaced.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "pauseLimitSeconds", description: "How long it may stay paused before it is killed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "watchdogSeconds", description: "How long after it is stopped its node has released its volumes, or is reset by a watchdog. It is replaced that much later.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeLossPolicy { fn schema() -> &'static Message { &M192 } }
 static M193: Message = Message { name: "io.k8s.api.core.v1.PodTemplate", description: "A template of pods for other programs to read. Bosun creates no pods from it.", atomic: false, fields: &[
@@ -3232,7 +3233,7 @@ Field { name: "items", description: "", shape: Shape::List, value: Value::Messag
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M456 } }
-static M457: Message = Message { name: "io.k8s.api.storage.v1.CSIDriver", description: "Describes a storage driver. Bosun stores it, but calls no such drivers.", atomic: false, fields: &[
+static M457: Message = Message { name: "io.k8s.api.storage.v1.CSIDriver", description: "Says how the volumes of a CSI driver are attached and mounted.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "spec", description: "What the driver needs and can do.", shape: Shape::One, value: Value::Message(&M459), is_required: true, merging: &PLAIN },
 ] };
@@ -3252,93 +3253,172 @@ Field { name: "requiresRepublish", description: "Whether mounts are refreshed re
 Field { name: "seLinuxMount", description: "Whether the driver takes an SELinux context as a mount option.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "serviceAccountTokenInSecrets", description: "Whether the driver gets the tokens as secrets.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "storageCapacity", description: "Whether the driver publishes CSIStorageCapacities.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "tokenRequests", description: "The tokens of the pod's ServiceAccount that the driver wants.", shape: Shape::List, value: Value::Message(&M464), is_required: false, merging: &PLAIN },
+Field { name: "tokenRequests", description: "The tokens of the pod's ServiceAccount that the driver wants.", shape: Shape::List, value: Value::Message(&M471), is_required: false, merging: &PLAIN },
 Field { name: "volumeLifecycleModes", description: "Persistent, Ephemeral or both. It cannot be changed.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriverSpec { fn schema() -> &'static Message { &M459 } }
-static M460: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacity", description: "How much room a storage driver has left. Bosun stores it, but its scheduler does not read it.", atomic: false, fields: &[
+static M460: Message = Message { name: "io.k8s.api.storage.v1.CSINode", description: "The CSI drivers that have registered on the node of the same name.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The drivers.", shape: Shape::One, value: Value::Message(&M463), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "Bosun neither writes nor reads it.", shape: Shape::One, value: Value::Message(&M464), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNode { fn schema() -> &'static Message { &M460 } }
+static M461: Message = Message { name: "io.k8s.api.storage.v1.CSINodeDriver", description: "A CSI driver on one node.", atomic: false, fields: &[
+Field { name: "allocatable", description: "How many volumes of the driver the node can use at once.", shape: Shape::One, value: Value::Message(&M478), is_required: false, merging: &PLAIN },
+Field { name: "name", description: "The name of the driver.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "nodeID", description: "What the storage calls the node.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "topologyKeys", description: "The labels of the Node that say which storage it reaches.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeDriver { fn schema() -> &'static Message { &M461 } }
+static M462: Message = Message { name: "io.k8s.api.storage.v1.CSINodeList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M460), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeList { fn schema() -> &'static Message { &M462 } }
+static M463: Message = Message { name: "io.k8s.api.storage.v1.CSINodeSpec", description: "The CSI drivers of a node.", atomic: false, fields: &[
+Field { name: "drivers", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M461), is_required: true, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeSpec { fn schema() -> &'static Message { &M463 } }
+static M464: Message = Message { name: "io.k8s.api.storage.v1.CSINodeStatus", description: "What the CSI drivers of a node say about their storage.", atomic: false, fields: &[
+Field { name: "storageHealth", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M469), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeStatus { fn schema() -> &'static Message { &M464 } }
+static M465: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacity", description: "How much room a storage driver has left. Bosun stores it, but its scheduler does not read it.", atomic: false, fields: &[
 Field { name: "capacity", description: "The free bytes.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "maximumVolumeSize", description: "The largest volume that fits.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "nodeTopology", description: "The nodes that reach the storage. It cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "storageClassName", description: "The class of the storage. It cannot be changed.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity { fn schema() -> &'static Message { &M460 } }
-static M461: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacityList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M460), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity { fn schema() -> &'static Message { &M465 } }
+static M466: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacityList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M465), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList { fn schema() -> &'static Message { &M461 } }
-static M462: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList { fn schema() -> &'static Message { &M466 } }
+static M467: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
 Field { name: "allowVolumeExpansion", description: "Whether claims may ask for more later.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "allowedTopologies", description: "The nodes on which volumes may be created; all when left out.", shape: Shape::List, value: Value::Message(&M250), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "mountOptions", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "parameters", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "provisioner", description: "What creates the volumes. bosun.dev/local creates a directory on the node of the first pod; kubernetes.io/no-provisioner creates none.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "provisioner", description: "What creates the volumes. bosun.dev/local creates a directory on the node of the first pod; kubernetes.io/no-provisioner creates none. Any other name is that of a CSI driver or another external provisioner.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "reclaimPolicy", description: "What happens to the data when the claim is deleted: Delete or Retain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeBindingMode", description: "Immediate, or WaitForFirstConsumer to choose the volume together with the node of the first pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M462 } }
-static M463: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M462), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M467 } }
+static M468: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M467), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M463 } }
-static M464: Message = Message { name: "io.k8s.api.storage.v1.TokenRequest", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M468 } }
+static M469: Message = Message { name: "io.k8s.api.storage.v1.StorageHealth", description: "", atomic: false, fields: &[
+Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M470), is_required: false, merging: &PLAIN },
+Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealth { fn schema() -> &'static Message { &M469 } }
+static M470: Message = Message { name: "io.k8s.api.storage.v1.StorageHealthCondition", description: "", atomic: false, fields: &[
+Field { name: "accessMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "volumeMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealthCondition { fn schema() -> &'static Message { &M470 } }
+static M471: Message = Message { name: "io.k8s.api.storage.v1.TokenRequest", description: "", atomic: false, fields: &[
 Field { name: "audience", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::TokenRequest { fn schema() -> &'static Message { &M464 } }
-static M465: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::TokenRequest { fn schema() -> &'static Message { &M471 } }
+static M472: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachment", description: "Asks a CSI driver to attach a volume to a node. Deleting it asks the driver to detach the volume.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M466), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M468), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The volume and the node. It cannot be changed.", shape: Shape::One, value: Value::Message(&M475), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The driver's answer.", shape: Shape::One, value: Value::Message(&M476), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M465 } }
-static M466: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachment { fn schema() -> &'static Message { &M472 } }
+static M473: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M472), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList { fn schema() -> &'static Message { &M473 } }
+static M474: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSource", description: "The volume to attach. Exactly one field is set.", atomic: false, fields: &[
+Field { name: "inlineVolumeSpec", description: "A volume that has no PersistentVolume.", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
+Field { name: "persistentVolumeName", description: "The name of a PersistentVolume.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSource { fn schema() -> &'static Message { &M474 } }
+static M475: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSpec", description: "Which volume is attached to which node.", atomic: false, fields: &[
+Field { name: "attacher", description: "The name of the driver.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "nodeName", description: "The node.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "source", description: "The volume.", shape: Shape::One, value: Value::Message(&M474), is_required: true, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSpec { fn schema() -> &'static Message { &M475 } }
+static M476: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentStatus", description: "What the driver's attacher has done.", atomic: false, fields: &[
+Field { name: "attachError", description: "Why the last attempt to attach failed.", shape: Shape::One, value: Value::Message(&M477), is_required: false, merging: &PLAIN },
+Field { name: "attached", description: "Whether the node can mount the volume.", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
+Field { name: "attachmentMetadata", description: "What the driver needs on the node, such as the path of a device.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "detachError", description: "Why the last attempt to detach failed.", shape: Shape::One, value: Value::Message(&M477), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus { fn schema() -> &'static Message { &M476 } }
+static M477: Message = Message { name: "io.k8s.api.storage.v1.VolumeError", description: "A failed call to a CSI driver.", atomic: false, fields: &[
+Field { name: "errorCode", description: "The gRPC status code.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "Why, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "time", description: "When it failed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeError { fn schema() -> &'static Message { &M477 } }
+static M478: Message = Message { name: "io.k8s.api.storage.v1.VolumeNodeResources", description: "A node's limit for the volumes of one driver.", atomic: false, fields: &[
+Field { name: "count", description: "The most volumes; unlimited when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeNodeResources { fn schema() -> &'static Message { &M478 } }
+static M479: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M480), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M482), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M479 } }
+static M480: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
 Field { name: "audiences", description: "For which programs the token is; each refuses tokens that do not name it. By default, the token is for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M467), is_required: false, merging: &PLAIN },
+Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M481), is_required: false, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "How long the token is valid: from 600 on, by default 3600.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M466 } }
-static M467: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M480 } }
+static M481: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Its uid, if the request is to fail when another object has that name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M467 } }
-static M468: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M481 } }
+static M482: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
 Field { name: "expirationTimestamp", description: "Until when the token is valid.", shape: Shape::One, value: Value::Time, is_required: true, merging: &PLAIN },
 Field { name: "token", description: "The token. Programs send it in the header Authorization, behind the word Bearer.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M468 } }
-static M469: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M482 } }
+static M483: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M470), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M484), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M469 } }
-static M470: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M483 } }
+static M484: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
 Field { name: "audiences", description: "The names of the program that asks. The token must be for one of them; without any, for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "token", description: "The token.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M470 } }
-static M471: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M484 } }
+static M485: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M472), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M475), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M486), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M489), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M471 } }
-static M472: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M485 } }
+static M486: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
 Field { name: "groups", description: "Their groups.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M474), is_required: false, merging: &PLAIN },
-Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M473), is_required: false, merging: &PLAIN },
+Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M488), is_required: false, merging: &PLAIN },
+Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M487), is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Their uid. No role depends on it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "Their name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M472 } }
-static M473: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M486 } }
+static M487: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
 Field { name: "group", description: "The API group; empty for the core group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the object; empty for all.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Empty for all namespaces, and for kinds without namespaces.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3347,96 +3427,96 @@ Field { name: "subresource", description: "Such as log.", shape: Shape::One, val
 Field { name: "verb", description: "get, list, watch, create, update, patch, delete or deletecollection.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "version", description: "The version of the API group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M473 } }
-static M474: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M487 } }
+static M488: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
 Field { name: "path", description: "Such as /version.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verb", description: "The HTTP method in small letters.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M474 } }
-static M475: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M488 } }
+static M489: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
 Field { name: "allowed", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
 Field { name: "denied", description: "Servers only know what is allowed, and never set this.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "Which binding allows it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M475 } }
-static M476: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M489 } }
+static M490: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M477), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M478), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M491), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M492), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M476 } }
-static M477: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M490 } }
+static M491: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
 Field { name: "namespace", description: "The namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M477 } }
-static M478: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M491 } }
+static M492: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "incomplete", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
-Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M480), is_required: true, merging: &PLAIN },
-Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M479), is_required: true, merging: &PLAIN },
+Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M494), is_required: true, merging: &PLAIN },
+Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M493), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M478 } }
-static M479: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M492 } }
+static M493: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
 Field { name: "apiGroups", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M479 } }
-static M480: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M493 } }
+static M494: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
 Field { name: "nonResourceURLs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M480 } }
-static M481: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M494 } }
+static M495: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M481 } }
-static M482: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M495 } }
+static M496: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M484), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M485), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M498), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M499), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M482 } }
-static M483: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M482), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M496 } }
+static M497: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M496), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M483 } }
-static M484: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M497 } }
+static M498: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
 Field { name: "maxReplicas", description: "The most replicas.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "minReplicas", description: "The fewest replicas; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M481), is_required: true, merging: &PLAIN },
+Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M495), is_required: true, merging: &PLAIN },
 Field { name: "targetCPUUtilizationPercentage", description: "The CPU usage to aim at, in percent of what the pods request; 80 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M484 } }
-static M485: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M498 } }
+static M499: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
 Field { name: "currentCPUUtilizationPercentage", description: "The CPU usage, in percent of what the pods request.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "currentReplicas", description: "The replicas of the workload before the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredReplicas", description: "The replicas after the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastScaleTime", description: "When the autoscaler last changed the replicas.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M485 } }
-static M486: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M499 } }
+static M500: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M487), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M488), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M501), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M502), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M486 } }
-static M487: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M500 } }
+static M501: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M487 } }
-static M488: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M501 } }
+static M502: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "selector", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M488 } }
-static M489: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M502 } }
+static M503: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
 Field { name: "action", description: "What was done or tried.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedCount", description: "How often, in Events of the older form.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedFirstTimestamp", description: "When it first happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -3450,12 +3530,12 @@ Field { name: "regarding", description: "The object.", shape: Shape::One, value:
 Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
 Field { name: "reportingController", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M490), is_required: false, merging: &PLAIN },
+Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M504), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Normal or Warning.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M489 } }
-static M490: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M503 } }
+static M504: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
 Field { name: "count", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastObservedTime", description: "", shape: Shape::One, value: Value::MicroTime, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M490 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M504 } }

@@ -83,7 +83,7 @@ impl ClaimUsers {
             .map(|node| json!({"weight": 100, "preference": {"matchFields": [is_named(node)]}}));
         filler["affinity"] = json!({"nodeAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": required,
-            "preferredDuringSchedulingIgnoredDuringExecution": Value::from_iter(preferred),
+            "preferredDuringSchedulingIgnoredDuringExecution": preferred.collect::<Value>(),
         }});
     }
 

@@ -143,7 +143,7 @@ async fn fill_and_swap(swap: &Swap<'_>, incoming: &PersistentVolumeClaim) -> Res
                 .terminal
                 .warning(&format!("cannot show the progress: {error:#}"));
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     tokio::select! {
         result = swap.wait_for_success(incoming, filler) => result?,

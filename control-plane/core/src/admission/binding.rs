@@ -67,19 +67,8 @@ pub fn bind(
         if node::lacks_runtime_class(node, need) {
             return refuse("the node does not have the runtime of spec.runtimeClassName".into());
         }
-        if let Some(problem) = volumes.problem() {
-            return refuse(problem.to_owned());
-        }
-        if let Some(objection) = volumes.objection(node) {
-            return refuse(format!(
-                "the volumes of its claims are not on this node: {objection}"
-            ));
-        }
-        if let Some((claim, provisioner)) = volumes.to_provision(node).first() {
-            return refuse(format!(
-                "{} has no volume yet: set its annotation {SELECTED_NODE}, and wait for {provisioner}",
-                claim.key()
-            ));
+        if let Some(obstacle) = volume_obstacle(&volumes, node) {
+            return refuse(obstacle);
         }
         writes.extend(volumes.writes(stored, node, stamp.now));
         let name = &node.metadata().name;
@@ -101,5 +90,23 @@ pub fn bind(
         writes,
         object: bound(stored, node.to_owned(), on_node_loss, stamp.now),
         warnings: Vec::new(),
+    })
+}
+
+/// Why a pod with these volumes cannot be bound to the node now.
+fn volume_obstacle(volumes: &PodVolumes, node: &Node) -> Option<String> {
+    if let Some(problem) = volumes.problem() {
+        return Some(problem.to_owned());
+    }
+    if let Some(objection) = volumes.objection(node) {
+        return Some(format!(
+            "the volumes of its claims are not on this node: {objection}"
+        ));
+    }
+    volumes.to_provision(node).first().map(|(claim, provisioner)| {
+        format!(
+            "{} has no volume yet: set its annotation {SELECTED_NODE}, and wait for {provisioner}",
+            claim.key()
+        )
     })
 }

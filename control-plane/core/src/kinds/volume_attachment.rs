@@ -43,7 +43,7 @@ impl Rules for VolumeAttachment {
                 (None, None) => check.required("spec.source", choice),
                 (Some(_), Some(_)) => check.forbidden("spec.source", choice),
                 (Some(name), None) => {
-                    check.text("spec.source.persistentVolumeName", names::dns_subdomain(name))
+                    check.text("spec.source.persistentVolumeName", names::dns_subdomain(name));
                 }
                 (None, Some(_)) => {}
             }
@@ -52,7 +52,7 @@ impl Rules for VolumeAttachment {
 
     fn validate_update(&self, old: &Self) -> Vec<FieldError> {
         Check::collect(|check| {
-            check.unchanged("spec", spec(old), spec(self), "create another VolumeAttachment")
+            check.unchanged("spec", spec(old), spec(self), "create another VolumeAttachment");
         })
     }
 

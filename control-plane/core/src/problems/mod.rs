@@ -60,7 +60,12 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
             "Bound" => maintenance::condition(claim).map(|condition| {
                 let message = maintenance::explain(snapshot, claim);
-                Problem::new(Severity::Waiting, maintenance::MAINTENANCE, &message, condition.last_transition_time)
+                Problem::new(
+                    Severity::Waiting,
+                    maintenance::MAINTENANCE,
+                    &message,
+                    condition.last_transition_time,
+                )
             }),
             "Lost" => {
                 let since = object.metadata().creation_timestamp;

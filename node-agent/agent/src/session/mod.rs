@@ -20,8 +20,8 @@ use bosun_client::endpoint::{Timeouts, channel, channel_with};
 use bosun_host::{Host, Traffic};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{
-    Assignments, FullSet, NetworkChanges, NodeUsage, OpenArchive, OpenDialogue, OpenLogs, ReleaseVolumes, RemoveVolumes,
-    Settings, WantedImages,
+    Assignments, FullSet, NetworkChanges, NodeUsage, OpenArchive, OpenDialogue, OpenLogs, ReleaseVolumes,
+    RemoveVolumes, Settings, WantedImages,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -37,6 +37,7 @@ const HEARTBEAT_INTERVAL_MS: i64 = 200;
 
 /// The agent's calls, in order.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a test has only a few of them")]
 pub(crate) enum Seen {
     Joined,
     Session(mpsc::Sender<Result<SessionEvent, Status>>),

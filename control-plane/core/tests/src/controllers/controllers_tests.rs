@@ -212,6 +212,34 @@ fn at_work(fixture: &mut Fixture) -> BTreeSet<&'static str> {
     names
 }
 
+/// The controllers that act when the writer of an NFS claim has ended, and an incoming claim asks for a swap.
+fn at_work_on_shared_storage(fixture: &mut Fixture) -> BTreeSet<&'static str> {
+    let request =
+        "accessModes: [ReadWriteOnce], storageClassName: nfs, resources: {requests: {storage: 1Gi}}";
+    fixture.apply(
+        "{apiVersion: v1, kind: PersistentVolume, metadata: {name: export}, spec: {accessModes: [ReadWriteOnce], \
+         storageClassName: nfs, capacity: {storage: 1Gi}, nfs: {server: files.example, path: /data}}}",
+    );
+    fixture.apply(&format!(
+        "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: shared}}, spec: {{{request}}}}}"
+    ));
+    fixture.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: writer}, spec: {restartPolicy: Never, \
+         volumes: [{name: v, persistentVolumeClaim: {claimName: shared}}], \
+         containers: [{name: main, image: busybox, command: [sleep], volumeMounts: [{name: v, mountPath: /data}]}]}}",
+    );
+    fixture.settle();
+    fixture.finish("writer", 0);
+    let snapshot = fixture.snapshot();
+    let claim = snapshot.get(&Key::new(Kind::PersistentVolumeClaim, "default", "shared"));
+    let uid = &claim.expect("it was just created").metadata().uid;
+    fixture.apply(&format!(
+        "{{apiVersion: v1, kind: PersistentVolumeClaim, \
+         metadata: {{name: shared.incoming, annotations: {{bosun.dev/replaces: '{uid}'}}}}, spec: {{{request}}}}}"
+    ));
+    at_work(fixture)
+}
+
 #[test]
 fn every_controller_is_seen_at_work() {
     let mut fixture = Fixture::with_node();
@@ -239,6 +267,7 @@ fn every_controller_is_seen_at_work() {
     seen.extend(at_work(&mut fixture));
     fixture.delete(&Key::new(Kind::Namespace, "", "extra"), None);
     seen.extend(at_work(&mut fixture));
+    seen.extend(at_work_on_shared_storage(&mut fixture));
     let node = fixture.snapshot().list(Kind::Node, None).next().map(Object::key);
     fixture.update::<Node>(&node.expect("there is one").name, |node| {
         node.spec.get_or_insert_default().taints.push(Taint {

@@ -86,7 +86,7 @@ impl<R: Backend> Watchdog<R> {
                 _ if fed == last => {}
                 Ok(()) => tracing::info!("the watchdog is fed again"),
                 Err(reason) => {
-                    tracing::error!(reason, "the watchdog is not fed, and will reset this machine")
+                    tracing::error!(reason, "the watchdog is not fed, and will reset this machine");
                 }
             }
             last = fed;

@@ -152,7 +152,7 @@ fn pods_that_share_an_export_spread_over_many_nodes_without_a_back_off() {
             fixture.add_node(&format!("n{number}"), &[("cpu", "8"), ("pods", "1")]);
         }
         change_node(&mut fixture, |node| {
-            node.spec.get_or_insert_default().unschedulable = true
+            node.spec.get_or_insert_default().unschedulable = true;
         });
         let spec = format!("parallelism: 23, completions: 23, {gang}");
         fixture.apply(&job_with(&spec, &template("", &[NFS], "restartPolicy: Never,")));
@@ -225,7 +225,7 @@ fn no_client_removes_the_record_its_volume_or_its_node() {
     let mut fixture = idle_holder();
     stay_lost(&mut fixture, 1_000_000);
     fixture.update::<PersistentVolume>("export", |volume| {
-        volume.metadata_mut().annotations = Default::default()
+        volume.metadata_mut().annotations = Default::default();
     });
     force_deletion(
         &mut fixture,

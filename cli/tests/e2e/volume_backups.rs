@@ -84,3 +84,14 @@ fn a_backup_of_the_cluster_names_the_claims_that_it_lacks() {
         assert_eq!(output.succeeded().lines().count(), 1);
     }
 }
+
+#[test]
+fn another_cron_job_with_the_name_is_neither_read_nor_overwritten() {
+    let cluster = with_claim();
+    set_repository(&cluster, "rest:http://repository/");
+    cluster.ok("create cronjob data-backup --image busybox --schedule @yearly -- true");
+    cluster.bosun("volume snapshots data").refused(&["--secret"]);
+    cluster
+        .bosun("volume backup data --secret data --live")
+        .refused(&["give it another name"]);
+}

@@ -68,7 +68,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if let Some(problem) = placement::unreachable_folder(client, namespace, &args.claim, &repository).await {
         bail!(problem);
     }
-    let stored = StoredCronJob::find(client, namespace, &args.claim).await?;
+    let stored = StoredCronJob::find_to_replace(client, namespace, &args.claim).await?;
     let data = data_source(client, &args, &stored, &claim).await?;
     let mut pod_spec = repository.pod_spec(include_str!("backup.sh"), Some(data));
     pod_spec["containers"][0]["volumeMounts"][0]["readOnly"] = json!(true);

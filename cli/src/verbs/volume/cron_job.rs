@@ -32,18 +32,37 @@ pub(super) fn name_for(claim: &str) -> String {
 }
 
 impl StoredCronJob {
-    /// Fails if another CronJob has the name.
+    /// Ignores another CronJob with the same name, which must not prevent a restore.
     pub(super) async fn find(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
-        let name = name_for(claim);
-        let stored = match client.get(&Key::new(Kind::CronJob, namespace, &name)).await {
-            Err(error) if error.is_not_found() => return Ok(Self(Value::Null)),
-            found => Self(found?.to_json()),
-        };
+        let stored = Self::read(client, namespace, claim).await?;
+        Ok(if stored.is_for(claim) {
+            stored
+        } else {
+            Self(Value::Null)
+        })
+    }
+
+    /// Fails if another CronJob has the name, because the caller would overwrite that CronJob.
+    pub(super) async fn find_to_replace(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
+        let stored = Self::read(client, namespace, claim).await?;
         ensure!(
-            stored.0["metadata"]["annotations"][BACKUP_OF] == claim && stored.keep().is_some(),
-            "cronjob/{name} exists, but `bosun volume backup` has not written it; give it another name"
+            !stored.exists() || stored.is_for(claim),
+            "cronjob/{} exists, but `bosun volume backup` has not written it; give it another name",
+            name_for(claim)
         );
         Ok(stored)
+    }
+
+    async fn read(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
+        let name = name_for(claim);
+        match client.get(&Key::new(Kind::CronJob, namespace, &name)).await {
+            Err(error) if error.is_not_found() => Ok(Self(Value::Null)),
+            found => Ok(Self(found?.to_json())),
+        }
+    }
+
+    fn is_for(&self, claim: &str) -> bool {
+        self.0["metadata"]["annotations"][BACKUP_OF] == claim && self.keep().is_some()
     }
 
     pub(super) fn exists(&self) -> bool {

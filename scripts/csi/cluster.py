@@ -8,6 +8,7 @@ import time
 import uuid
 from collections.abc import Callable
 from contextlib import closing, suppress
+from glob import glob
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, TypeVar
@@ -86,10 +87,11 @@ class Node:
 
     def leftovers(self) -> list[Path]:
         """Mount points and journal entries. Without a mount point, there is no mount either."""
+        # Path.glob would fail if the agent removed a directory meanwhile.
         return [
-            path
+            self.disk / path
             for pattern in ("pods/*", "plugins/kubernetes.io/csi/*/*", "bosun-volumes/*.json")
-            for path in self.disk.glob(f"kubelet/{pattern}")
+            for path in glob(f"kubelet/{pattern}", root_dir=self.disk)
         ]
 
 

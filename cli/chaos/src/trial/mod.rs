@@ -131,14 +131,15 @@ impl Trial {
             .now()
             .tell("no more faults; waiting for the workloads".into());
         self.wait_for_recovery(plan, end).await;
-        observers::read_crash_output(&self.client, &self.history).await;
+        // A moment later, a workload that keeps crashing may look sound again.
+        let mut history = self.history.take();
+        observers::read_crash_output(&self.client, &mut history).await;
         // A Job may have come and gone while no server answered this process.
         let records = self
             .client
             .job_records(FindJobRecordsRequest::default())
             .await?
             .records;
-        let history = self.history.now();
         let findings = verdict::findings(&history, &records, cluster.awakenings(), end);
         Ok(Report::new(
             plan.seed,

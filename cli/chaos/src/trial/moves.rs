@@ -126,17 +126,33 @@ impl Loss<'_> {
             .pods()
             .filter(|(seen, pod)| pod::spec(pod).node_name != self.strike.node && counts(seen));
         let mut times: Vec<f64> = pods.filter_map(|(seen, _)| at_work_since(seen)).collect();
-        let wanted = if let Some(replicas) = self.subject.replicas() {
-            let waiting = self.lost.iter().filter(|seen| waits(seen)).count();
-            usize::try_from(replicas).ok()?.saturating_sub(waiting)
-        } else {
-            // A Job keeps starting pods. Only those after the loss can do the lost work.
-            let given_up = self.given_up_at()?;
-            times.retain(|time| *time >= given_up);
-            self.pods_to_replace().count()
-        };
         times.sort_by(f64::total_cmp);
+        let Some(replicas) = self.subject.replicas() else {
+            return self.last_replacement(times);
+        };
+        let waiting = self.lost.iter().filter(|seen| waits(seen)).count();
+        let wanted = usize::try_from(replicas).ok()?.saturating_sub(waiting);
         times.get(wanted.checked_sub(1)?).copied()
+    }
+
+    /// Gives each lost pod one of these sorted start times, and returns the last that it needs. A Job keeps starting pods, but only
+    /// a pod that starts after a loss can do the lost work.
+    fn last_replacement(&self, starts: Vec<f64>) -> Option<f64> {
+        let losses = self.pods_to_replace().map(|seen| self.replaceable_since(seen));
+        let mut losses: Vec<f64> = losses.collect::<Option<_>>()?;
+        losses.sort_by(f64::total_cmp);
+        let mut starts = starts.into_iter();
+        let mut last = None;
+        for loss in losses {
+            last = Some(starts.find(|start| *start >= loss)?);
+        }
+        last
+    }
+
+    /// When a lost pod or its Job ended. `concurrencyPolicy: Replace` deletes the Job, and does not wait for the pod.
+    fn replaceable_since(&self, pod: &Seen) -> Option<f64> {
+        let job_end = self.history.owner_of(pod).and_then(|job| job.until);
+        Some(pod.until?.min(job_end.unwrap_or(f64::INFINITY)))
     }
 
     /// When the servers had given up all lost pods.

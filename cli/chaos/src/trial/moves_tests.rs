@@ -220,3 +220,37 @@ fn a_job_moves_by_a_pod_that_starts_after_the_loss() {
         check(history, &[], "job/w", status, text);
     }
 }
+
+#[test]
+fn a_replacement_counts_although_another_pod_is_given_up_later() {
+    let history = &mut workload("Job", json!({}), ready_on("n"));
+    pod(history, "late", ready_on("n"));
+    run(history, "old late");
+    replace(history, ready_on("m"));
+    run(history, "new");
+    pod(history, "late", json!({"status": {"phase": "Failed"}}));
+    for _ in 0..3 {
+        run(history, "new");
+        assert!(!moves::update(history, SETTLE));
+    }
+    pod(history, "newer", ready_on("m"));
+    assert_eq!(seconds_until_return(history, "new newer"), 3);
+}
+
+#[test]
+fn a_cron_job_moves_by_a_run_that_replaces_the_lost_run() {
+    let history = &mut history();
+    show(history, "CronJob", "w", None, json!({}));
+    for job in ["first", "second"] {
+        show(history, "Job", job, Some(("CronJob", "w")), json!({}));
+    }
+    show(history, "Pod", "old", Some(("Job", "first")), ready_on("n"));
+    run(history, "old");
+    strike(history, Fault::KillNode);
+    history.objects.get_mut("first").unwrap().until = Some(history.now);
+    show(history, "Pod", "new", Some(("Job", "second")), ready_on("m"));
+    run(history, "new");
+    let lost = json!({"status": {"phase": "Failed"}});
+    show(history, "Pod", "old", Some(("Job", "first")), lost);
+    assert_eq!(seconds_until_return(history, "new"), 1);
+}

@@ -36,6 +36,11 @@ impl SharedHistory {
         history.wall = Time::from_seconds(now_ms() / 1_000);
         history
     }
+
+    /// Ends the history: neither the observers nor the clock change it any more.
+    pub(super) fn take(&self) -> History {
+        std::mem::replace(&mut self.0.lock(), History::new(0.0, Box::new(|_| {})))
+    }
 }
 
 pub(super) async fn follow(client: Client, kind: Kind, history: SharedHistory) {
@@ -96,9 +101,8 @@ pub(super) async fn connect(ports: Arc<PodPorts>, history: SharedHistory) {
 }
 
 /// Adds to each subject what its crashed container has printed. A verdict can do without that.
-pub(super) async fn read_crash_output(client: &Client, history: &SharedHistory) {
-    let requests = crash_requests(&history.now());
-    for (uid, options) in requests {
+pub(super) async fn read_crash_output(client: &Client, history: &mut History) {
+    for (uid, options) in crash_requests(history) {
         let mut output = Vec::new();
         let read = async {
             let mut stream = client.logs(options).await?;
@@ -108,7 +112,7 @@ pub(super) async fn read_crash_output(client: &Client, history: &SharedHistory) 
             anyhow::Ok(())
         };
         drop(timeout(OUTPUT_TIMEOUT, read).await);
-        if let Some(seen) = history.now().objects.get_mut(&uid) {
+        if let Some(seen) = history.objects.get_mut(&uid) {
             seen.output = String::from_utf8_lossy(&output).into_owned();
         }
     }

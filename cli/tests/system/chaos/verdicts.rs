@@ -60,7 +60,8 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     }
     let output = trial.end();
     assert_eq!(output.code, Some(1), "{output:#?}");
-    assert_eq!(table.unmet(&output.stdout), [""; 0], "{}", output.stdout);
+    let unmet = table.unmet(&output.stdout);
+    assert!(unmet.is_empty(), "{}\n\n{}", unmet.join("\n"), output.stdout);
 }
 
 fn workloads(table: &mut Table) {
@@ -366,11 +367,15 @@ impl Table {
     }
 
     fn unmet(&self, printed: &str) -> Vec<String> {
-        let unmet = self.expected.iter().filter(|(status, subject, part)| {
-            !printed.lines().any(|line| {
-                line.split_whitespace().take(2).eq([*status, subject.as_str()]) && line.contains(part)
-            })
+        let (_, verdicts) = printed
+            .split_once("no more faults")
+            .expect("the end of the faults");
+        let unmet = self.expected.iter().filter_map(|(status, subject, part)| {
+            let is_verdict = |line: &&str| line.split_whitespace().nth(1) == Some(subject);
+            let verdict = verdicts.lines().find(is_verdict).unwrap_or("no verdict").trim();
+            let is_met = verdict.starts_with(status) && verdict.contains(part);
+            (!is_met).then(|| format!("{subject} should be {status} with {part:?}, but got: {verdict}"))
         });
-        unmet.map(|expected| format!("{expected:?}")).collect()
+        unmet.collect()
     }
 }

@@ -89,7 +89,9 @@ fn why_waiting(snapshot: &Snapshot, pod: &Pod, volume: &PersistentVolume, access
                 )
             });
         }
-        (!using.contains(name)).then(|| {
+        // Under a watchdog, `stop` is no consent to lost writes.
+        let needs_release = !takes_the_risk || holder.watchdog_seconds > 0;
+        (needs_release && !using.contains(name)).then(|| {
             format!(
                 "is being released by node {name}: if that does not end, check that the node reaches the storage, or restart its \
                  machine"

@@ -221,6 +221,18 @@ fn a_silent_holder_stops_new_writers_unless_they_take_the_risk() {
 }
 
 #[test]
+fn a_pod_that_takes_the_risk_waits_for_a_release_only_under_a_watchdog() {
+    for watchdog in [None, Some("26")] {
+        let mut fixture = two_nodes();
+        set_watchdog(&mut fixture, watchdog);
+        start(&mut fixture, "first", "n1", STOPS);
+        force_deletion(&mut fixture, Key::new(Kind::Pod, "default", "first")).unwrap();
+        start(&mut fixture, "daring", "n2", STOPS);
+        assert_eq!(obstacle(&fixture, "daring").is_empty(), watchdog.is_none());
+    }
+}
+
+#[test]
 fn no_client_removes_the_record_its_volume_or_its_node() {
     let mut fixture = idle_holder();
     stay_lost(&mut fixture, 1_000_000);

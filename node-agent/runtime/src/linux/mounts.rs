@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use bosun_host::Host;
 use bosun_launcher::path_of;
 use rustix::fs::{
-    CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat, statfs, sync,
-    syncfs,
+    CWD, FileType, Gid, Mode, OFlags, ResolveFlags, Uid, chmod, fstat, mkdirat, open, openat, openat2, stat,
+    statfs, sync, syncfs,
 };
 use rustix::io::Errno;
 use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
+use rustix::thread::{set_thread_res_gid, set_thread_res_uid};
 
 use super::mirror;
 
@@ -116,9 +117,11 @@ pub fn unmount_stale(path: &Path) -> Result<(), Errno> {
 /// [`crate::Runtime::flush_export`]
 pub(crate) async fn flush_export(host: Host, path: PathBuf) -> io::Result<()> {
     let flush = move || {
-        match open(&path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
-            // With root_squash, only the pod's user may be able to open it.
-            Err(Errno::ACCESS | Errno::PERM) => sync(),
+        match open_export(&path) {
+            Err(Errno::ACCESS | Errno::PERM) => {
+                tracing::warn!(path = %path.display(), "cannot open an NFS export, so all file systems are synced");
+                sync();
+            }
             root => syncfs(root?)?,
         }
         // The last request of a killed process may still be in the socket. This request is never cached, and queues behind it.
@@ -129,6 +132,24 @@ pub(crate) async fn flush_export(host: Host, path: PathBuf) -> io::Result<()> {
         Err(Errno::NOENT | Errno::STALE | Errno::ACCESS) => Ok(()),
         flushed => Ok(flushed?),
     }
+}
+
+/// Opens the root of an export, as its owner if the server squashes root.
+fn open_export(path: &Path) -> Result<OwnedFd, Errno> {
+    let root = open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    let reopen = || openat(&root, ".", OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
+    match reopen() {
+        Err(Errno::ACCESS | Errno::PERM) => {}
+        opened => return opened,
+    }
+    let owner = fstat(&root)?;
+    let as_owner = || {
+        set_thread_res_gid(None, Gid::from_raw(owner.st_gid), None)?;
+        set_thread_res_uid(None, Uid::from_raw(owner.st_uid), None)?;
+        reopen()
+    };
+    // Each thread has its own ids, and this thread does nothing else.
+    std::thread::scope(|scope| scope.spawn(as_owner).join()).expect("system calls do not panic")
 }
 
 /// Creates a mount point, since a mount needs something to cover. It stays on the node, empty.

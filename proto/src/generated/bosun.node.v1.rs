@@ -1213,6 +1213,9 @@ pub struct ClaimedVolume {
     /// Present if a CSI driver has the volume.
     #[prost(message, optional, tag = "21")]
     pub csi: ::core::option::Option<CsiVolume>,
+    /// The claim's access modes allow many writers or none, so no other node waits for a flush of its NFS export.
+    #[prost(bool, tag = "22")]
+    pub is_for_many_nodes: bool,
 }
 impl ::prost::Name for ClaimedVolume {
     const NAME: &'static str = "ClaimedVolume";

@@ -90,5 +90,6 @@ fn claimed_volume(
         csi: claim
             .zip(volume)
             .and_then(|(claim, volume)| csi::for_agent(snapshot, claim, volume, node)),
+        is_for_many_nodes: claim.is_some_and(|claim| !persistent_volume_claim::has_single_writer(claim)),
     }
 }

@@ -81,8 +81,10 @@ impl HeldVolumes {
     fn new_uses(&self, record: &PodRecord) -> BTreeSet<VolumeUse> {
         let pod = &record.pod;
         let volumes = claims_of(pod).filter_map(|claim| {
-            self.claims
-                .get(&(pod.metadata().namespace.clone(), claim.name.into_owned()))
+            let key = (pod.metadata().namespace.clone(), claim.name.into_owned());
+            let volume = self.claims.get(&key)?;
+            // A reader leaves nothing to flush.
+            (volume.export.is_none() || !claim.read_only).then_some(volume)
         });
         let uses = volumes.map(|volume| VolumeUse {
             pod_uid: record.uid.to_string(),
@@ -102,13 +104,14 @@ impl<R: Runtime> Agent<R> {
         claims.retain(|(namespace, name), _| self.node.settings.find_claim(namespace, name).is_some());
     }
 
-    /// Remembers the volume of a claim if it is on shared storage.
+    /// Remembers the volume of a claim if another node may wait for its release.
     pub(super) fn note_shared_volume(&mut self, claimed: &ClaimedVolume) {
         let claim = (claimed.namespace.clone(), claimed.claim.clone());
         match claimed
             .volume
             .as_ref()
             .and_then(|volume| self.shared_volume(volume))
+            .filter(|volume| volume.export.is_none() || !claimed.is_for_many_nodes)
         {
             Some(volume) => self.held_volumes.claims.insert(claim, volume),
             None => self.held_volumes.claims.remove(&claim),

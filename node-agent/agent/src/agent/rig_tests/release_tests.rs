@@ -1,6 +1,6 @@
 //! When the agent says that it has released a volume on NFS.
 
-use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::core_v1::{PersistentVolume, PodSpec};
 use bosun_proto::node::{ClaimedVolume, ReleaseOrder, ReleaseVolumes, Settings};
 use bosun_proto::node_loss::SIGNED_OFF;
 use bosun_proto::volumes::VOLUMES_RELEASED;
@@ -15,19 +15,24 @@ fn volume() -> PersistentVolume {
 
 /// An agent with a running pod of a StatefulSet, whose NFS server does not answer.
 async fn rig_with_writer() -> Shared {
-    let writer = pod(
+    rig_with(|_, _| {}).await
+}
+
+async fn rig_with(change: fn(&mut Pod, &mut ClaimedVolume)) -> Shared {
+    let mut writer = pod(
         r#"{"metadata": {"name": "writer", "namespace": "default", "uid": "writer",
                 "ownerReferences": [{"kind": "StatefulSet", "controller": true}]},
             "spec": {"restartPolicy": "Always", "containers": [{"name": "main", "command": ["run"]}],
                 "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]},
             "status": {"onNodeLoss": {"action": "wait"}}}"#,
     );
-    let claimed = ClaimedVolume {
+    let mut claimed = ClaimedVolume {
         namespace: "default".to_owned(),
         claim: "data".to_owned(),
         volume: Some(volume()),
         ..ClaimedVolume::default()
     };
+    change(&mut writer, &mut claimed);
     let script = spawn_rig();
     script.lock().unwrap().assigned = vec![writer];
     script.lock().unwrap().before_pods = Some(Event::Settings(Settings {
@@ -80,5 +85,27 @@ async fn a_shutdown_ends_the_pod_and_is_a_proof_only_if_the_storage_answers() {
         let script = script.lock().unwrap();
         assert_eq!(script.conditions.contains_key(VOLUMES_RELEASED), nfs_answers);
         assert_eq!(script.told["writer"].0, "Failed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_export_holds_up_no_restore_unless_the_pod_was_its_single_writer() {
+    let changes: [fn(&mut Pod, &mut ClaimedVolume); 2] = [
+        |_, claimed| claimed.is_for_many_nodes = true,
+        |pod, _| {
+            let spec = r#"{"containers": [{"name": "main", "command": ["run"]}],
+                "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data", "readOnly": true}}]}"#;
+            pod.spec = Some(serde_json::from_str::<PodSpec>(spec).unwrap().into());
+        },
+    ];
+    for change in changes {
+        let script = rig_with(change).await;
+        {
+            let mut script = script.lock().unwrap();
+            script.assigned.clear();
+            script.is_restored = true;
+            script.sessions += 1;
+        }
+        until(&script, |script| script.has_stopped_surplus).await;
     }
 }

@@ -18,8 +18,6 @@ use crate::controller::{Controller, namespace_lives};
 
 /// Its name in logs and Events.
 const NAME: &str = "ephemeral-volume-controller";
-/// How often to check whether all servers are upgraded.
-const UPGRADE_CHECK_SECONDS: i64 = 10;
 
 /// Takes care of the claims of `ephemeral` volumes.
 #[derive(Debug)]
@@ -52,7 +50,6 @@ impl Controller for EphemeralVolumeController {
             return plan;
         };
         if snapshot.entry_format() < clones::FORMAT {
-            plan.requeue_at(now.plus_seconds(UPGRADE_CHECK_SECONDS));
             return plan;
         }
         let needs_claims = pod::is_active(pod) && namespace_lives(snapshot, &key.namespace);

@@ -161,6 +161,8 @@ struct Driver {
     to_schedule: WorkQueue,
     /// The version up to which changes are in the queues; `None` before all keys were added.
     observed: Option<u64>,
+    /// The entry format at that version.
+    entry_format: u32,
     /// When the wall clock was last checked.
     checked: Time,
     /// Keys were left out because the time of day was not known.
@@ -182,6 +184,7 @@ impl Driver {
             queue: WorkQueue::default(),
             to_schedule: WorkQueue::default(),
             observed: None,
+            entry_format: 0,
             in_flight: FuturesUnordered::new(),
             scheduling: false,
         }
@@ -202,6 +205,11 @@ impl Driver {
     /// Adds the keys concerned by the latest changes; at the start, or when the history no longer has all changes,
     /// every key.
     fn observe(&mut self, snapshot: &Snapshot) {
+        // The upgrade of the last server changes no object, but decisions may have waited for it.
+        if self.entry_format != snapshot.entry_format() {
+            self.entry_format = snapshot.entry_format();
+            self.observed = None;
+        }
         let observed = self.observed.replace(snapshot.version());
         let Some(changes) = observed.and_then(|version| snapshot.history().since(version).ok()) else {
             for key in bosun_scheduler::keys(snapshot) {
@@ -415,14 +423,44 @@ fn settle(
 
 #[cfg(test)]
 mod tests {
-    use bosun_core::state::Write;
+    use bosun_core::state::{Command, Machine, NO_REQUEST, Write};
     use bosun_host::WallTime;
     use bosun_proto::Object;
     use bosun_proto::core_v1::Namespace;
+    use bosun_proto::log::Entry;
     use bosun_proto::meta_v1::ObjectMeta;
 
     use super::*;
     use crate::replica::test_replica::{leading, write};
+
+    #[tokio::test(start_paused = true)]
+    async fn all_keys_are_decided_again_in_a_new_entry_format() {
+        let epoch = WallTime::from_timestamp(1_800_000_000, 0).unwrap();
+        let (host, _) = bosun_host_testing::host(1, epoch);
+        let replica = leading(&host).await;
+        let (routine_events, _recording) = RoutineEvents::new(&replica);
+        let webhooks = Transport::new(&replica, &host, Box::new(|_, _| unreachable!()), None);
+        let mut machine = Machine::default();
+        let time = replica.now();
+        let mut plan = Plan::default();
+        plan.writes
+            .extend(namespace::bootstrap(&machine.snapshot(), time));
+        complete(&mut plan, &replica, &host);
+        let outcome = machine.execute(Command {
+            request_id: NO_REQUEST,
+            time,
+            writes: plan.writes,
+        });
+        assert!(matches!(outcome, Outcome::Applied(_)));
+        let mut driver = Driver::new(replica, host, routine_events, webhooks);
+        for (format, is_idle) in [(7, false), (7, true), (8, false)] {
+            let commands = Vec::new();
+            machine.apply(Entry { commands, format }).unwrap();
+            driver.observe(&machine.snapshot());
+            let items = std::mem::take(&mut driver.queue).take(time, u64::MAX, 1);
+            assert_eq!(items.is_empty(), is_idle, "{format}");
+        }
+    }
 
     /// Decisions that write nothing cause no change, which would wake the driver.
     #[tokio::test(start_paused = true)]

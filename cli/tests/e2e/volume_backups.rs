@@ -44,6 +44,9 @@ fn a_backup_that_cannot_work_is_refused() {
     cluster
         .bosun("volume backup data --keep daily=0")
         .refused(&["above 0"]);
+    cluster
+        .bosun("volume backup data --freeze 11m")
+        .refused(&["to 600s"]);
     assert_eq!(cluster.ok("get cronjobs -o name"), "");
 }
 

@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{ApiError, Client, PatchKind};
 use bosun_core::kinds::job::retry::manual_run;
 use bosun_core::kinds::{self, persistent_volume_claim};
+use bosun_core::volumes::clones::FREEZE_SECONDS_ALLOWED;
 use bosun_core::volumes::{BACKUP_OF, FREEZE_SECONDS};
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::PersistentVolumeClaim;
@@ -50,8 +51,8 @@ pub(super) struct Args {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     timeout: Option<Duration>,
     /// Fail if the copy needs a longer freeze; at most 10m [default: 10s]
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    freeze: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_freeze)]
+    freeze: Option<u64>,
     /// Read the claim itself, with no freeze and no copy. Such a backup of a running database is corrupt
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     live: Option<bool>,
@@ -158,11 +159,7 @@ async fn data_source(
         "accessModes": spec.access_modes,
         "resources": {"requests": {"storage": storage}},
     }});
-    if let Some(seconds) = args
-        .freeze
-        .map(|freeze| freeze.as_secs())
-        .or(stored.freeze_seconds())
-    {
+    if let Some(seconds) = args.freeze.or(stored.freeze_seconds()) {
         template["metadata"]["annotations"][FREEZE_SECONDS] = json!(seconds.to_string());
     }
     Ok(json!({"ephemeral": {"volumeClaimTemplate": template}}))
@@ -214,6 +211,16 @@ async fn write_cron_job(
     CronJob::from_object(&written.object)
         .cloned()
         .context("the server has answered with another kind")
+}
+
+/// Returns seconds. With a value that a clone does not allow, each Job would wait until its deadline.
+fn parse_freeze(text: &str) -> Result<u64, String> {
+    let seconds = duration::parse(text)?.as_secs();
+    let is_allowed = u32::try_from(seconds).is_ok_and(|seconds| FREEZE_SECONDS_ALLOWED.contains(&seconds));
+    let (least, most) = FREEZE_SECONDS_ALLOWED.into_inner();
+    is_allowed
+        .then_some(seconds)
+        .ok_or_else(|| format!("choose from {least}s to {most}s"))
 }
 
 /// Turns `daily=7,weekly=4` into options of `restic forget`.

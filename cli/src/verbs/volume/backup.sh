@@ -15,12 +15,13 @@ unreadable='Some files cannot be read, so the backup does not count. Name their 
 first_file=$(find /data -path /data/lost+found -prune -o ! -type d -print -quit) || fail "$unreadable"
 [ -n "$first_file" ] || fail 'The volume has no files. Check that the application writes to this claim.'
 open_repository
-interruptible restic unlock
+# A restore checks its disk by this size. With --live, du complains of files that vanish.
+disk=disk=$(($(du -sk /data 2>/dev/null | cut -f 1) << 10))
 
 # restic also saves a snapshot if it has skipped files (exit code 3). So a snapshot only counts once it has the tag "complete".
 # --force reads all files, because a write through mmap may change no timestamp.
 run=run=$(cat /proc/sys/kernel/random/uuid)
-with_lock backup --host "$BOSUN_HOST" --tag "unfinished,$run,$BOSUN_TAGS" --force --exclude /data/lost+found /data || case $? in
+with_lock backup --host "$BOSUN_HOST" --tag "unfinished,$run,$disk,$BOSUN_TAGS" --force --exclude /data/lost+found /data || case $? in
 3) fail "$unreadable" ;;
 *) fail 'The backup has failed.' ;;
 esac

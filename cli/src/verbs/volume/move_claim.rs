@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{StreamReceiver, StreamSender};
-use bosun_core::volumes::maintenance::INCOMING_SUFFIX;
 use bosun_proto::Resource;
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
@@ -60,7 +59,7 @@ pub(crate) struct Args {
 
 /// Moves a claim, or undoes an interrupted move.
 pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let swap = Swap::new(context, &args.claim, &args.swap)?;
+    let swap = Swap::connect(context, &args.claim, &args.swap).await?;
     match args.to.as_deref().filter(|_| !args.swap.abort) {
         Some(to) => {
             swap.supervise(Box::pin(move_to(&swap, &args, node_name(to))))
@@ -93,10 +92,7 @@ async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     });
     let user = args.user.map(i64::from);
     repository::set_user(&swap.client, swap.context.namespace(), name, user, &mut container).await?;
-    let mut filler = pod_spec(
-        &container,
-        &json!({"claimName": format!("{name}{INCOMING_SUFFIX}")}),
-    );
+    let mut filler = pod_spec(&container, &json!({"claimName": swap.incoming_name()}));
     users.place(&mut filler, Some(to));
     let mut reader = pod_spec(&container, &json!({"claimName": name, "readOnly": true}));
     users.set_groups(&mut filler, args.swap.group);
@@ -115,7 +111,7 @@ async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
         swap.undo(&incoming, error).await?;
     }
     print_line(&format!("pvc/{name} moved from node {from} to node {to}"))?;
-    swap.tell_old_volume(&claim);
+    swap.tell_old_claim(&claim, &incoming);
     users.warn_of_other_claims(swap, to);
     placement::warn_of_shared_node(swap.context, &swap.client, name, None).await;
     Ok(())

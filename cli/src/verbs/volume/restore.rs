@@ -5,7 +5,6 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::LogOptions;
 use bosun_core::kinds::persistent_volume_claim;
-use bosun_core::volumes::maintenance::INCOMING_SUFFIX;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::PersistentVolumeClaim;
 use clap::Args as ClapArgs;
@@ -47,7 +46,7 @@ pub(crate) struct Args {
 
 /// Restores a claim, or undoes an interrupted restore.
 pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let swap = Swap::new(context, &args.claim, &args.swap)?;
+    let swap = Swap::connect(context, &args.claim, &args.swap).await?;
     if args.swap.abort {
         return swap.supervise(swap.abort()).await;
     }
@@ -98,9 +97,10 @@ async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot
         before.metadata().deletion_timestamp.is_none(),
         "pvc/{name} is being deleted; restore it when it is gone"
     );
-    let data = json!({"persistentVolumeClaim": {"claimName": format!("{name}{INCOMING_SUFFIX}")}});
+    let data = json!({"persistentVolumeClaim": {"claimName": swap.incoming_name()}});
     let mut filler = repository.pod_spec(SCRIPT, Some(data));
     repository::set_variable(&mut filler, "BOSUN_SNAPSHOT", id);
+    repository::set_variable(&mut filler, "BOSUN_DISK_BYTES", &snapshot.disk_bytes.to_string());
     users.set_groups(&mut filler, args.swap.group);
     let to = args.to.as_deref().map(node_name);
     users.place(&mut filler, to);
@@ -117,7 +117,7 @@ async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot
         .as_ref()
         .map_or_else(String::new, |node| format!(" on node {node}"));
     print_line(&format!("pvc/{name} restored from snapshot {id:.8}{place}"))?;
-    swap.tell_old_volume(&before);
+    swap.tell_old_claim(&before, &incoming);
     if let Some(node) = &node {
         users.warn_of_other_claims(swap, node);
     }

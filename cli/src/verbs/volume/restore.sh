@@ -3,6 +3,7 @@
 # It follows restic.sh. It takes no lock, because a dead machine may have left one.
 snapshot=$BOSUN_SNAPSHOT
 check_empty
+check_room "$BOSUN_DISK_BYTES"
 open_repository
 if [ "$(id -u)" = 0 ]; then
     set -- "$snapshot" --target /
@@ -18,7 +19,7 @@ else
     set -- "$snapshot:/data" --target /data
 fi
 restic restore --no-lock --sparse --verify "$@" &
-# The size of a snapshot includes its holes, so only the disk can tell whether the files fit.
+# Other pods write to the disk meanwhile, and the files may take more room than they did on the old disk.
 while kill -0 $! 2>/dev/null; do
     sleep 0.2
     check_room 0

@@ -45,6 +45,8 @@ pub(super) struct Snapshot {
     pub(super) host: String,
     /// The size of all files.
     pub(super) bytes: u64,
+    /// The disk space that the files took, which is less if they have holes.
+    pub(super) disk_bytes: u64,
     /// What the claim has requested, such as `1Gi`.
     pub(super) claim_size: Option<String>,
     pub(super) access_modes: Vec<String>,
@@ -148,6 +150,9 @@ impl Snapshot {
             time: fields["time"].as_str()?.parse().ok()?,
             host: fields["hostname"].as_str()?.to_owned(),
             bytes: fields["bytes"].as_u64().unwrap_or_default(),
+            disk_bytes: tag("disk=")
+                .and_then(|bytes| bytes.parse().ok())
+                .unwrap_or_default(),
             claim_size: tag("size=").map(str::to_owned),
             access_modes: tag("modes=")
                 .into_iter()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bosun_client::{ApiError, Client, PatchKind};
+use bosun_client::{ApiError, Client, PatchKind, RetryTimeout};
 use bosun_core::kinds::persistent_volume_claim::{self, REPLACES};
 use bosun_core::kinds::{controller_reference, is_controlled_by, pod};
 use bosun_core::volumes::maintenance::{self, COMMAND, INCOMING_SUFFIX, reason};
@@ -27,6 +27,8 @@ use crate::verbs::pod_problems;
 
 /// The pause between two reads of an object that the command waits for.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the servers may be unavailable.
+const OUTAGE_TIMEOUT: Duration = Duration::from_mins(2);
 /// The reason for a shorter wait is not printed.
 const QUIET_WAIT: Duration = Duration::from_secs(3);
 
@@ -58,14 +60,22 @@ pub(super) struct Swap<'a> {
 }
 
 impl<'a> Swap<'a> {
-    pub(super) fn new(context: &'a CommandContext, name: &'a str, args: &'a SwapArgs) -> Result<Self> {
-        Ok(Self {
+    /// Fails at once if no server answers. A later outage is waited out, because the claim's pods may be down until the command ends.
+    pub(super) async fn connect(
+        context: &'a CommandContext,
+        name: &'a str,
+        args: &'a SwapArgs,
+    ) -> Result<Self> {
+        let mut swap = Self {
             context,
             client: context.client()?,
             stop: Stop::listen(),
             name,
             args,
-        })
+        };
+        swap.find::<PersistentVolumeClaim>(name).await?;
+        swap.client = swap.client.with_retry_timeout(RetryTimeout(OUTAGE_TIMEOUT));
+        Ok(swap)
     }
 
     /// An object of the namespace, if it exists.
@@ -81,7 +91,7 @@ impl<'a> Swap<'a> {
         Ok(self.client.get_as(self.context.namespace(), self.name).await?)
     }
 
-    fn incoming_name(&self) -> String {
+    pub(super) fn incoming_name(&self) -> String {
         format!("{}{INCOMING_SUFFIX}", self.name)
     }
 
@@ -414,11 +424,12 @@ impl<'a> Swap<'a> {
     }
 
     /// Says where the data is that the claim had before the swap.
-    pub(super) fn tell_old_volume(&self, before: &PersistentVolumeClaim) {
+    pub(super) fn tell_old_claim(&self, before: &PersistentVolumeClaim, incoming: &PersistentVolumeClaim) {
         if persistent_volume_claim::is_bound(before) {
-            let old = &persistent_volume_claim::spec(before).volume_name;
             self.context.terminal.note(&format!(
-                "The old data is kept. To delete it, an administrator runs: bosun patch pv {old} -p 'spec: {{persistentVolumeReclaimPolicy: Delete}}'"
+                "The old data is kept until you run: bosun delete pvc {} -n {}",
+                maintenance::old_claim_name(self.name, incoming),
+                self.context.namespace()
             ));
         }
     }

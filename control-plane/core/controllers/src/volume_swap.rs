@@ -8,14 +8,15 @@ use std::sync::Arc;
 use bosun_core::admission::disruption;
 use bosun_core::kinds::persistent_volume::{self, RETAIN};
 use bosun_core::kinds::persistent_volume_claim::{self, REPLACES};
-use bosun_core::kinds::{node, pod};
+use bosun_core::kinds::{Rules, node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_core::volumes::maintenance::{self, INCOMING_SUFFIX, MAINTENANCE, reason};
-use bosun_core::volumes::{holders, reference_to, set_phase, with_volume};
+use bosun_core::volumes::{hand_over, holders, with_volume};
 use bosun_proto::core_v1::{
     Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod,
 };
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
@@ -101,7 +102,7 @@ struct Swap<'a> {
 }
 
 impl Swap<'_> {
-    /// The transaction that gives the claim the new volume, retains the old one, and ends the maintenance.
+    /// The transaction that gives the claim the new volume, leaves the old one to a claim of its own, and ends the maintenance.
     fn commit(&self) -> Result<Plan, Obstacle> {
         // Until the condition is stored, the scheduler may assign a pod that this snapshot does not show.
         if maintenance::condition(self.claim).is_none() {
@@ -118,28 +119,28 @@ impl Swap<'_> {
             .map_err(|message| Obstacle(reason::REFUSED, message))?;
 
         let mut plan = Plan::default();
+        // This comes first, so that quotas have room for the claim of the old volume.
+        plan.writes.push(Write::delete(&self.incoming.clone().into()));
         let mut message = format!("the claim has volume {} now", new.metadata().name);
-        let mut taken = new.as_ref().clone();
-        let spec = taken.spec.get_or_insert_default();
-        spec.claim_ref = Some(reference_to(self.claim));
+        let mut taken = hand_over(new, self.claim);
         if let Some(old) = self.volume_of(self.claim) {
             if persistent_volume::spec(old).persistent_volume_reclaim_policy == RETAIN {
-                spec.persistent_volume_reclaim_policy = RETAIN.into();
+                taken
+                    .spec
+                    .get_or_insert_default()
+                    .persistent_volume_reclaim_policy = RETAIN.into();
             }
-            let mut retained = old.as_ref().clone();
-            retained
-                .spec
-                .get_or_insert_default()
-                .persistent_volume_reclaim_policy = RETAIN.into();
-            set_phase(&mut retained, persistent_volume::phase::RELEASED, self.now);
-            plan.writes.push(Write::replace(&old.clone().into(), retained));
-            message = format!("{message}; volume {} keeps the old data", old.metadata().name);
+            let old_claim = self.old_claim(old);
+            message = format!("{message}; claim {} has the old data", old_claim.metadata().name);
+            // That claim has no uid yet. So the volume is reserved for it, and the controller of volumes binds the two.
+            plan.writes
+                .push(Write::replace(&old.clone().into(), hand_over(old, &old_claim)));
+            plan.writes.push(Write::Create(old_claim.into()));
         }
         let swapped = with_volume(&with_obstacle(self.claim, None, self.now), new);
         plan.writes.extend([
             Write::replace(&self.claim.clone().into(), swapped),
             Write::replace(&new.clone().into(), taken),
-            Write::delete(&self.incoming.clone().into()),
             unchanged(self.snapshot, filler.key()),
         ]);
         plan.note(
@@ -149,6 +150,30 @@ impl Swap<'_> {
             message,
         );
         Ok(plan)
+    }
+
+    /// A claim for the old volume, so that quotas count the old data, and its team can read or delete it.
+    fn old_claim(&self, old: &PersistentVolume) -> PersistentVolumeClaim {
+        let metadata = self.claim.metadata();
+        let mut spec = persistent_volume_claim::spec(self.claim).clone();
+        // A claim gets no volume that is smaller than its request.
+        if persistent_volume_claim::is_growing(self.claim) {
+            let resources = spec.resources.get_or_insert_default();
+            resources
+                .requests
+                .clone_from(&persistent_volume::spec(old).capacity);
+        }
+        let mut claim = PersistentVolumeClaim {
+            metadata: Some(ObjectMeta {
+                name: maintenance::old_claim_name(&metadata.name, self.incoming),
+                namespace: metadata.namespace.clone(),
+                ..ObjectMeta::default()
+            }),
+            spec: Some(spec),
+            status: None,
+        };
+        claim.prepare_create(self.now);
+        claim
     }
 
     fn check_unused(&self, claim: &PersistentVolumeClaim) -> Result<(), Obstacle> {

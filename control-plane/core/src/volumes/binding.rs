@@ -15,7 +15,10 @@ use bosun_proto::{Kind, Object, Resource};
 
 use crate::kinds::persistent_volume::{self, HOSTNAME_LABEL, STORAGE};
 use crate::kinds::persistent_volume_claim;
-use crate::state::{Snapshot, Write};
+use crate::state::Write;
+
+/// The annotation by which a directory keeps its owner through a swap. An agent hears of another claim only when a pod uses that claim.
+const DIRECTORY_OWNER: &str = "bosun.dev/directory-owner";
 
 /// The writes that give a claim a volume which exists.
 pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, now: Time) -> [Write; 2] {
@@ -26,6 +29,9 @@ pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, 
 /// The write by which a volume belongs to a claim.
 pub(super) fn take(volume: &Arc<PersistentVolume>, claim: &PersistentVolumeClaim, now: Time) -> Write {
     let mut taken = volume.as_ref().clone();
+    if persistent_volume::spec(volume).claim_ref.is_none() {
+        taken.metadata_mut().annotations.remove(DIRECTORY_OWNER);
+    }
     taken.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
     set_phase(&mut taken, persistent_volume::phase::BOUND, now);
     Write::replace(&Object::from(volume.clone()), taken)
@@ -53,18 +59,31 @@ pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
     status.last_phase_transition_time = Some(now);
 }
 
-/// Whether the claim with this uid has left the volume for good: the claim is gone, or is bound to another volume. Source: Kubernetes.
-pub fn is_released(snapshot: &Snapshot, volume: &PersistentVolume, claim_uid: &str) -> bool {
-    snapshot.by_uid(claim_uid).is_none_or(|owner| {
-        PersistentVolumeClaim::from_object(owner).is_some_and(|claim| {
-            let named = &persistent_volume_claim::spec(claim).volume_name;
-            !named.is_empty() && *named != volume.metadata().name
-        })
-    })
+/// The volume after a swap has given it to another claim.
+pub fn hand_over(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> PersistentVolume {
+    let mut given = volume.clone();
+    given.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
+    if persistent_volume::is_provisioned(volume) {
+        let owner = directory_owner(volume).to_owned();
+        given
+            .metadata_mut()
+            .annotations
+            .insert(DIRECTORY_OWNER.into(), owner);
+    }
+    given
+}
+
+/// The uid of the claim that the agent records beside the volume's directory, and expects in an order to remove it.
+pub fn directory_owner(volume: &PersistentVolume) -> &str {
+    let before_swap = volume.metadata().annotations.get(DIRECTORY_OWNER);
+    let claim = persistent_volume::spec(volume).claim_ref.as_ref();
+    before_swap
+        .or(claim.map(|claim| &claim.uid))
+        .map_or("", String::as_str)
 }
 
 /// The `claimRef` of a volume that belongs to this claim.
-pub fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
+fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
     let metadata = claim.metadata();
     ObjectReference {
         kind: Kind::PersistentVolumeClaim.info().kind.into(),

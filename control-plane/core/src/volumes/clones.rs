@@ -18,7 +18,8 @@ pub const FORMAT: u32 = 8;
 /// The annotation of a clone that says for how long the writers of its source may be frozen.
 pub const FREEZE_SECONDS: &str = "bosun.dev/freeze-seconds";
 const FREEZE_SECONDS_DEFAULT: u32 = 10;
-const FREEZE_SECONDS_ALLOWED: RangeInclusive<u32> = 1..=600;
+/// The values that the annotation may have.
+pub const FREEZE_SECONDS_ALLOWED: RangeInclusive<u32> = 1..=600;
 /// The annotation of a volume that names the volume from which it is copied.
 pub(super) const CLONE_OF: &str = "bosun.dev/clone-of";
 /// The annotation of a volume that says why the copy has failed.

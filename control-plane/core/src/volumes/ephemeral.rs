@@ -1,8 +1,8 @@
 //! The claims of `ephemeral` volumes. Each belongs to one pod; from its creation on, it is a claim like any other.
 
-use bosun_proto::Resource;
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::volumes::claims_of;
+use bosun_proto::{Resource, Time};
 
 use super::clones::FORMAT;
 use crate::kinds::controller_of;
@@ -10,6 +10,8 @@ use crate::state::Snapshot;
 
 /// The annotation of a directory that was created for an `ephemeral` volume.
 pub(super) const EPHEMERAL: &str = "bosun.dev/ephemeral";
+/// For how long it is no news that the claim of a new pod is missing.
+const CREATION_SECONDS: i64 = 5;
 
 /// Whether the pod has an `ephemeral` volume.
 pub fn is_in(pod: &Pod) -> bool {
@@ -31,13 +33,27 @@ pub fn is_directory(volume: &PersistentVolume) -> bool {
     volume.metadata().annotations.contains_key(EPHEMERAL)
 }
 
+/// By when the controller should have created the claims that a pod lacks. `None` if it lacks none.
+pub fn claims_due_at(snapshot: &Snapshot, pod: &Pod) -> Option<Time> {
+    let metadata = pod.metadata();
+    let is_missing = |name: &str| {
+        snapshot
+            .find::<PersistentVolumeClaim>(&metadata.namespace, name)
+            .is_none()
+    };
+    let due = metadata.creation_timestamp?.plus_seconds(CREATION_SECONDS);
+    claims_of(pod)
+        .any(|claim| claim.is_ephemeral && is_missing(&claim.name))
+        .then_some(due)
+}
+
 /// Why a pod waits whose claim of this name does not exist.
 pub(super) fn why_missing(snapshot: &Snapshot, name: &str) -> String {
     if snapshot.entry_format() < FORMAT {
         "ephemeral volumes need newer servers; upgrade all of them".into()
     } else {
         format!(
-            "persistentvolumeclaim {name:?} of an ephemeral volume is not created yet; if that lasts, the pod's Events say why"
+            "persistentvolumeclaim {name:?} of an ephemeral volume was not created; the pod's Events say why"
         )
     }
 }

@@ -32,6 +32,11 @@ pub fn incoming_key(claim: &Key) -> Key {
     Key::new(claim.kind, &claim.namespace, &name)
 }
 
+/// The name of the claim that keeps the old volume after the swap.
+pub fn old_claim_name(claim: &str, incoming: &PersistentVolumeClaim) -> String {
+    format!("{claim}.old-{:.8}", incoming.metadata().uid)
+}
+
 /// The condition of a claim that is under maintenance.
 pub fn condition(claim: &PersistentVolumeClaim) -> Option<&PersistentVolumeClaimCondition> {
     let mut conditions = persistent_volume_claim::status(claim).conditions.iter();

@@ -4,7 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::node::VolumeRemoval;
 
-use super::is_released;
+use super::directory_owner;
 use crate::kinds::persistent_volume;
 use crate::state::Snapshot;
 
@@ -20,21 +20,20 @@ pub fn removals(snapshot: &Snapshot, node: &str) -> Vec<VolumeRemoval> {
 
 /// The order to remove the directory of this volume, and the node that has it. `None` as long as somebody may want the data.
 ///
-/// Uids are never used again, and a swap takes no released volume. So once the claim has left, and the volume is being removed, both
-/// stay so in every later state.
+/// Uids are never used again. So once the claim is gone, and the volume is being removed, both stay so in every later state.
 pub fn removal<'a>(snapshot: &Snapshot, volume: &'a PersistentVolume) -> Option<(&'a str, VolumeRemoval)> {
     if !persistent_volume::is_being_removed(volume) {
         return None;
     }
     let claim = persistent_volume::spec(volume).claim_ref.as_ref()?;
-    if claim.uid.is_empty() || !is_released(snapshot, volume, &claim.uid) {
+    if claim.uid.is_empty() || snapshot.by_uid(&claim.uid).is_some() {
         return None;
     }
     let metadata = volume.metadata();
     let removal = VolumeRemoval {
         name: metadata.name.clone(),
         uid: metadata.uid.clone(),
-        claim_uid: claim.uid.clone(),
+        claim_uid: directory_owner(volume).to_owned(),
     };
     Some((persistent_volume::only_node(volume)?, removal))
 }

@@ -325,12 +325,16 @@ const RIGHTS: &[Rights] = &[
     },
     Rights {
         component: "volume-swap-controller",
-        creates: &[],
+        creates: &[Kind::PersistentVolumeClaim],
         removes: Some(&[Kind::PersistentVolumeClaim, Kind::Pod]),
         changes: &[
             (
                 Some(Kind::PersistentVolume),
-                &["status", "spec.claimRef", "spec.persistentVolumeReclaimPolicy"],
+                &[
+                    "metadata.annotations.bosun.dev/directory-owner",
+                    "spec.claimRef",
+                    "spec.persistentVolumeReclaimPolicy",
+                ],
             ),
             (
                 Some(Kind::PersistentVolumeClaim),

@@ -9,7 +9,7 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::ephemeral;
 use bosun_core::volumes::holders::is_held;
-use bosun_core::volumes::{is_released, set_phase};
+use bosun_core::volumes::set_phase;
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
@@ -92,8 +92,8 @@ fn phase_of(snapshot: &Snapshot, volume: &PersistentVolume) -> &'static str {
     match claim.map(|claim| claim.uid.as_str()) {
         // Without a uid, it is reserved for a claim that has not got it yet.
         None | Some("") => phase::AVAILABLE,
-        Some(uid) if is_released(snapshot, volume, uid) => phase::RELEASED,
-        Some(_) => phase::BOUND,
+        Some(uid) if snapshot.by_uid(uid).is_some() => phase::BOUND,
+        Some(_) => phase::RELEASED,
     }
 }
 

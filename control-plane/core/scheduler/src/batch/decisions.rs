@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_core::plan::Plan;
+use bosun_core::volumes::ephemeral;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 
@@ -40,6 +41,10 @@ impl<'a> Batch<'a> {
     /// Writes why these pods have no node, and takes their nominations away.
     pub(super) fn leave_waiting(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>], message: &str) {
         for pod in pods {
+            if let Some(due) = ephemeral::claims_due_at(self.snapshot, pod).filter(|due| *due > self.now) {
+                self.requeue(asked_by, due);
+                continue;
+            }
             if self.explanations == BATCH_PLANS_MAX {
                 return self.requeue(asked_by, self.now);
             }

@@ -152,6 +152,15 @@ fn an_ephemeral_volume_uses_only_its_own_claim_which_goes_with_the_pod_also_on_a
 }
 
 #[test]
+fn a_missing_claim_is_reported_only_when_it_is_overdue() {
+    let mut fixture = cluster();
+    add_ephemeral(&mut fixture, "a", "volumeMode: Wrong");
+    assert_eq!(why_it_waits(&fixture, "a"), "");
+    fixture.advance(6);
+    assert!(why_it_waits(&fixture, "a").contains("was not created"));
+}
+
+#[test]
 fn each_pod_of_a_job_or_gang_gets_its_own_volume() {
     for scheduling in ["", "scheduling: {schedulingPolicy: {gang: {}}}"] {
         let mut fixture = cluster();

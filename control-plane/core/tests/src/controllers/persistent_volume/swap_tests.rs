@@ -8,7 +8,7 @@ use bosun_core::node_health::NodeHealth;
 use bosun_core::state::Write;
 use bosun_core::volumes::{self, maintenance};
 use bosun_core::{admission, problems};
-use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
+use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::json;
 
@@ -153,20 +153,30 @@ fn after_each_step_a_command_can_go_on_or_be_undone() {
 }
 
 #[test]
-fn the_old_data_stays_until_its_policy_is_set_to_delete() {
+fn the_old_data_has_a_claim_that_a_quota_counts_and_each_directory_goes_with_its_claim() {
     let mut fixture = database();
-    let name = volume_of(&fixture, "data").metadata().name.clone();
-    take(&mut fixture, MOVE);
-    let old = fixture.get::<PersistentVolume>(&name);
-    assert_eq!(persistent_volume::status(&old).phase, "Released");
-    let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}});
-    fixture.try_patch(&old.key(), &patch, admission::update).unwrap();
-    fixture.settle();
-    assert_eq!(
-        volumes::removals(&fixture.snapshot(), "n1")[0].claim_uid,
-        uid(&fixture, "data")
+    fixture.apply(
+        "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {requests.storage: 2Gi}}}",
     );
-    assert_eq!(phase_of(&fixture, "data"), "Bound");
+    let volume = volume_of(&fixture, "data").key();
+    take(&mut fixture, &MOVE[..1]);
+    let old = maintenance::old_claim_name("data", &fixture.get(INCOMING));
+    // The agents have recorded these uids.
+    let directories = [
+        (old.as_str(), "n1", uid(&fixture, "data")),
+        ("data", "n2", uid(&fixture, INCOMING)),
+    ];
+    take(&mut fixture, &MOVE[1..]);
+    assert_eq!(phase_of(&fixture, &old), "Bound");
+    assert_eq!(volume_of(&fixture, &old).key(), volume);
+    assert_eq!(fixture.snapshot().quota_left("default"), [0]);
+    fixture.delete(&Key::new(Kind::StatefulSet, "default", "db"), None);
+    for (claim, node, owner) in directories {
+        fixture.delete(&key(claim), None);
+        fixture.settle();
+        take(&mut fixture, &[Fixture::stop_all]);
+        assert_eq!(volumes::removals(&fixture.snapshot(), node)[0].claim_uid, owner);
+    }
 }
 
 #[test]

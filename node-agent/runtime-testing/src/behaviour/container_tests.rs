@@ -122,6 +122,9 @@ pub async fn a_slow_follower_gets_each_line_or_a_gap(rig: &mut Rig) {
     for line in String::from_utf8(output).unwrap().lines() {
         if line.starts_with("bosun: output may be missing here") {
             next = None;
+        } else if line.trim().is_empty() {
+            // containerd rotates in the middle of a line, so the rest of one may follow a gap.
+            assert_eq!(next, None, "the beginning of a line is missing");
         } else {
             let number: u32 = line.split(' ').next().unwrap().parse().unwrap();
             assert_eq!(number, next.unwrap_or(number));

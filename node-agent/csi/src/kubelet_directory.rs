@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use rustix::mount::{MountPropagationFlags, mount_bind_recursive, mount_change};
 
 use crate::journal::{Target, VolumeId, sha256};
-use crate::mount_table::{is_mount_point, is_shared};
+use crate::mount_table::{has_mounts_in, is_mount_point, is_shared};
 
 /// Where the charts of drivers expect the directory.
 pub const DEFAULT_DIRECTORY: &str = "/var/lib/kubelet";
@@ -94,8 +94,11 @@ impl KubeletDirectory {
     }
 
     pub(crate) fn staging_path(&self, id: &VolumeId) -> PathBuf {
-        let of_driver = self.0.join("plugins/kubernetes.io/csi").join(&id.driver);
-        of_driver.join(sha256(&id.handle)).join("globalmount")
+        self.staging_root(id).join(sha256(&id.handle)).join("globalmount")
+    }
+
+    fn staging_root(&self, id: &VolumeId) -> PathBuf {
+        self.0.join("plugins/kubernetes.io/csi").join(&id.driver)
     }
 
     pub(crate) fn target_path(&self, target: &Target) -> PathBuf {
@@ -114,26 +117,39 @@ impl KubeletDirectory {
         is_mount_point(&path).unwrap_or(false) || path.is_symlink()
     }
 
-    /// Removes a staging or target path, and the empty directories above it. Never removes a file.
-    ///
-    /// This checks the driver's answer, because the kernel refuses to remove a mount point. The removal also detaches the copies of the
-    /// mount in other mount namespaces, which would keep the file system alive (mount_namespaces(7)).
-    pub(crate) fn remove_mount_point(&self, path: &Path) -> io::Result<()> {
-        match rustix::fs::rmdir(path) {
-            Ok(()) | Err(Errno::NOENT) => {}
-            Err(Errno::NOTEMPTY | Errno::NOTDIR) => {
-                tracing::warn!(path = %path.display(), "kept the files that a CSI driver has left at a mount point");
-            }
-            Err(Errno::BUSY) => return Err(io::Error::other("the driver has left the volume mounted")),
-            Err(error) => return Err(error.into()),
-        }
-        for above in path.ancestors().skip(1) {
-            if above.parent() == Some(&self.0) || fs::remove_dir(above).is_err() {
-                break;
-            }
-        }
-        Ok(())
+    /// Removes the staging path of a volume. The directories that volumes share stay, because drivers mount them.
+    pub(crate) fn remove_staging_path(&self, id: &VolumeId) -> io::Result<()> {
+        remove_mount_point(&self.staging_path(id), &self.staging_root(id))
     }
+
+    /// Removes a target path, and the pod's directory with the last one.
+    pub(crate) fn remove_target_path(&self, target: &Target) -> io::Result<()> {
+        remove_mount_point(&self.target_path(target), &self.0.join("pods"))
+    }
+}
+
+/// Removes a mount point, and the empty directories between it and `kept`. Never removes a file.
+///
+/// This checks the driver's answer, because the kernel refuses to remove a mount point. The removal also detaches the copies of the
+/// mount in other mount namespaces, which would keep the file system alive (mount_namespaces(7)).
+fn remove_mount_point(path: &Path, kept: &Path) -> io::Result<()> {
+    let still_mounted = || Err(io::Error::other("the driver has left the volume mounted"));
+    match rustix::fs::rmdir(path) {
+        Ok(()) | Err(Errno::NOENT) => {}
+        Err(Errno::BUSY) => return still_mounted(),
+        // A driver may stage a volume in a subdirectory.
+        Err(Errno::NOTEMPTY) if has_mounts_in(path)? => return still_mounted(),
+        Err(Errno::NOTEMPTY | Errno::NOTDIR) => {
+            tracing::warn!(path = %path.display(), "kept the files that a CSI driver has left at a mount point");
+        }
+        Err(error) => return Err(error.into()),
+    }
+    for above in path.ancestors().skip(1) {
+        if above == kept || fs::remove_dir(above).is_err() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Creates a directory and those above it. Other users of the machine cannot reach volumes through them.
@@ -190,15 +206,19 @@ mod tests {
     }
 
     #[test]
-    fn only_empty_directories_are_removed() {
+    fn only_the_empty_directories_of_one_volume_are_removed() {
         let root = tempdir().unwrap();
         let directory = KubeletDirectory(root.path().into());
-        let path = root.path().join("pods/p/volumes/v/mount");
+        let id = VolumeId {
+            driver: "disks".into(),
+            handle: "a".into(),
+        };
+        let path = directory.staging_path(&id);
         create_directory(&path).unwrap();
         fs::write(path.join("data"), "").unwrap();
-        directory.remove_mount_point(&path).unwrap();
+        directory.remove_staging_path(&id).unwrap();
         fs::remove_file(path.join("data")).expect("the file is still there");
-        directory.remove_mount_point(&path).unwrap();
-        assert_eq!(fs::read_dir(root.path().join("pods")).unwrap().count(), 0);
+        directory.remove_staging_path(&id).unwrap();
+        assert_eq!(fs::read_dir(directory.staging_root(&id)).unwrap().count(), 0);
     }
 }

@@ -20,6 +20,12 @@ pub(crate) fn is_mount_point(path: &Path) -> io::Result<bool> {
     Ok(read()?.iter().any(|mount| mount.point == path))
 }
 
+/// Whether something is mounted in a directory.
+pub(crate) fn has_mounts_in(directory: &Path) -> io::Result<bool> {
+    let directory = fs::canonicalize(directory)?;
+    Ok(read()?.iter().any(|mount| mount.point.starts_with(&directory)))
+}
+
 /// Whether mounts below a directory propagate between the node and its containers.
 pub(crate) fn is_shared(directory: &Path) -> io::Result<bool> {
     let directory = fs::canonicalize(directory)?;

@@ -147,8 +147,9 @@ impl Operation {
                 "unmounting a CSI volume without an update of the journal"
             );
         }
+        let pod_uid = target.pod_uid.clone();
         let unmount = move |this: &Self| {
-            (this.unmount_sub_paths)(&target.pod_uid);
+            (this.unmount_sub_paths)(&pod_uid);
             Ok(())
         };
         self.on_worker("unmount subPaths", unmount).await?;
@@ -158,7 +159,7 @@ impl Operation {
         )
         .await?;
         self.on_worker("remove the target path", move |this| {
-            this.directory.remove_mount_point(&path)
+            this.directory.remove_target_path(&target)
         })
         .await
     }
@@ -177,7 +178,7 @@ impl Operation {
         }
         let remove = |this: &Self| {
             let Self { directory, entry, .. } = this;
-            directory.remove_mount_point(&directory.staging_path(&entry.id))?;
+            directory.remove_staging_path(&entry.id)?;
             journal::remove(&*this.host.disk, &directory.journal(), &entry.id)
         };
         self.on_worker("remove the staging path", remove).await

@@ -246,6 +246,10 @@ impl Volume {
         let driver = &wanted.spec.source.driver;
         let target = wanted.target();
         if self.is_published(&target) {
+            // As with a kubelet, a program that has filled its disk does not start on the old size.
+            if self.has_to_grow(wanted) && !self.failures.contains_key(&StepKey::Expand) {
+                return MountState::Pending(format!("CSI driver {driver} is expanding it"));
+            }
             return MountState::Ready(path);
         }
         if !wanted.spec.csi.obstacle.is_empty() {

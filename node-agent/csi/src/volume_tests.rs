@@ -161,6 +161,7 @@ fn a_volume_grows_once_for_each_size() {
     node.csi.expand_to_bytes = 1;
     node.check(&["Stage", "Publish a", "Expand", "Publish b"]);
     node.csi.expand_to_bytes = 2;
+    assert!(node.state("a").contains("is expanding"));
     node.check(&["Expand!"]);
     assert!(node.state("a").starts_with("Ready"));
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 pub use bosun_launcher::Propagation;
-use rustix::fs::{FileType, Gid, chown, stat};
+use rustix::fs::{FileType, Gid, Mode, OFlags, ResolveFlags, chown, open, openat2, stat};
 use rustix::io::Errno;
 
 use crate::error::HostPathError;
@@ -22,6 +22,20 @@ pub struct Mount {
     pub read_only: bool,
     /// Where later mounts below it become visible.
     pub propagation: Propagation,
+}
+
+impl Mount {
+    /// Whether a symbolic link takes the `sub_path` out of a directory of the node. The start of a container checks that again.
+    pub fn leaves_host_path(&self) -> bool {
+        let root = match &self.source {
+            MountSource::Host { path, .. } if !self.sub_path.is_empty() => path,
+            MountSource::Host { .. } | MountSource::Volume { .. } => return false,
+        };
+        let flags = OFlags::PATH | OFlags::CLOEXEC;
+        let found = open(root, flags, Mode::empty())
+            .and_then(|root| openat2(root, &self.sub_path, flags, Mode::empty(), ResolveFlags::BENEATH));
+        matches!(found, Err(Errno::XDEV))
+    }
 }
 
 /// The source of a mount.
@@ -152,5 +166,34 @@ pub fn set_group(path: &Path, group: Option<u32>) -> io::Result<()> {
     match group.map(|group| chown(path, None, Some(Gid::from_raw(group)))) {
         None | Some(Ok(()) | Err(Errno::PERM | Errno::INVAL)) => Ok(()),
         Some(Err(error)) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sub_path_may_have_links_within_its_volume() {
+        let volume = tempfile::tempdir().unwrap();
+        for (name, target, expected) in [
+            ("a", ".", false),
+            ("b", "new", false),
+            ("c", "..", true),
+            ("d", "/missing", true),
+        ] {
+            rustix::fs::symlink(target, volume.path().join(name)).unwrap();
+            let mount = Mount {
+                path: "/data".into(),
+                source: MountSource::Host {
+                    path: volume.path().display().to_string(),
+                    kind: HostPathKind::Directory,
+                },
+                sub_path: name.into(),
+                read_only: false,
+                propagation: Propagation::Private,
+            };
+            assert_eq!(mount.leaves_host_path(), expected, "{target}");
+        }
     }
 }

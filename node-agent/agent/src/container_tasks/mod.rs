@@ -26,6 +26,7 @@ use self::path_checks::PathChecks;
 use self::run_action::{ActionError, act, act_in_time};
 use crate::api_forwarder::ApiForwarder;
 use crate::images::Images;
+use crate::pod::lifecycle::PathProblem;
 use crate::pod::probes::{ProbeResult, ProbeState};
 use crate::pod::probes_and_hooks::{Hook, HookCall};
 
@@ -58,7 +59,7 @@ pub(crate) enum TaskResult {
     /// What a container mounts from the node is there, or not.
     PathsChecked {
         id: ContainerId,
-        result: Result<(), String>,
+        result: Result<(), PathProblem>,
     },
     /// That takes long to find out.
     PathsUnanswered { id: ContainerId, problem: String },
@@ -168,14 +169,16 @@ impl<R: Runtime> ContainerTasks<R> {
         let (host, runtime, results) = self.parts();
         let mut turns = Vec::new();
         for mount in mounts {
-            if let MountSource::Host { path, kind } = mount.source {
+            if let MountSource::Host { path, kind } = mount.source.clone() {
+                let mounted_at = mount.path.clone();
                 let (turn, runtime) = (self.path_checks.turn_at(&path), Arc::clone(&runtime));
                 let check = move || {
                     runtime
                         .check_host_path(Path::new(&path), kind)
+                        .map(|()| mount.leaves_host_path())
                         .map_err(|error| error.to_string())
                 };
-                turns.push((turn, check, mount.path));
+                turns.push((turn, check, mounted_at));
             }
         }
         bosun_host::spawn_in(self.of(&id), async move {
@@ -190,10 +193,14 @@ impl<R: Runtime> ContainerTasks<R> {
                 };
                 // An error means that the agent is stopping.
                 let report = async { drop(results.send(unanswered).await) };
-                if let Err(problem) = report_if_slow(turn.run(&host, check), PATHS_TOLD, report).await {
-                    result = Err(format!("{waits}: {problem}"));
-                    break;
-                }
+                result = match report_if_slow(turn.run(&host, check), PATHS_TOLD, report).await {
+                    Ok(false) => continue,
+                    Ok(true) => Err(PathProblem::BadSubPath(format!(
+                        "{waits}: its subPath has a symbolic link that leads out of the volume"
+                    ))),
+                    Err(problem) => Err(PathProblem::Unavailable(format!("{waits}: {problem}"))),
+                };
+                break;
             }
             drop(results.send(TaskResult::PathsChecked { id, result }).await);
         });

@@ -25,11 +25,11 @@ impl PathChecks {
 
 impl PathTurn {
     /// Runs the check on a thread of its own, after the earlier checks of the path have ended.
-    pub(super) async fn run(
+    pub(super) async fn run<T: Send + 'static>(
         self,
         host: &Host,
-        check: impl FnOnce() -> Result<(), String> + Send + 'static,
-    ) -> Result<(), String> {
+        check: impl FnOnce() -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
         let locked = self.0.lock_owned().await;
         let checking = host.workers.run("bosun-paths", move || {
             let _until_it_ends = locked;

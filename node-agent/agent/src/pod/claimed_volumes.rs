@@ -17,6 +17,9 @@ use super::status::CONTAINER_CREATING;
 use crate::volumes::directories::WantedDirectory;
 use crate::volumes::nfs_exports::Export;
 
+/// The reason of the Event about a volume that cannot be mounted. Source: the kubelet.
+const FAILED_MOUNT: &str = "FailedMount";
+
 /// Where the data of a volume is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum VolumeData {
@@ -113,7 +116,7 @@ pub(super) fn outside_source(
         Some(MountState::Ready(path)) => Some(path.display().to_string()),
         Some(MountState::Pending(reason)) => {
             return Err(SpecError {
-                is_brief: true,
+                event: None,
                 ..waiting(volume, reason)
             });
         }
@@ -140,7 +143,7 @@ pub(super) fn outside_source(
                 reason: "CloneFailed",
                 message,
                 waits: false,
-                is_brief: false,
+                event: Some("Failed"),
             });
         }
         VolumeData::Csi(_) => match csi_path {
@@ -154,7 +157,7 @@ pub(super) fn outside_source(
         VolumeData::Missing(problem) => (problem, false),
     };
     Err(SpecError {
-        is_brief,
+        event: (!is_brief).then_some(FAILED_MOUNT),
         ..waiting(volume, &problem)
     })
 }
@@ -164,7 +167,7 @@ fn waiting(volume: &Volume, problem: &str) -> SpecError {
         reason: CONTAINER_CREATING,
         message: format!("volume {:?} has to wait: {problem}", volume.name),
         waits: true,
-        is_brief: false,
+        event: Some(FAILED_MOUNT),
     }
 }
 

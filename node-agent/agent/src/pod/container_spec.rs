@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use super::environment::{environment, expand_command};
 use super::images::{uses_host_network, uses_host_pid};
 use super::security_context::Contexts;
-use super::status::CONTAINER_CREATING;
+use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::mounts;
 use super::{ContainerRecord, NodeFacts, PodRecord, enforcement, ephemeral};
 
@@ -29,8 +29,8 @@ pub(super) struct SpecError {
     pub(super) message: String,
     /// The container waits, since the problem may go away. Otherwise it counts as a failed run.
     pub(super) waits: bool,
-    /// It usually passes within a moment, so no Event says it.
-    pub(super) is_brief: bool,
+    /// The reason of the Event about it. `None` if it usually passes within a moment.
+    pub(super) event: Option<&'static str>,
 }
 
 impl SpecError {
@@ -45,10 +45,10 @@ impl SpecError {
     /// The spec is wrong, or refers to something that does not exist.
     pub(super) fn config(message: String) -> Self {
         Self {
-            reason: "CreateContainerConfigError",
+            reason: CONFIG_ERROR,
             message,
             waits: true,
-            is_brief: false,
+            event: Some("Failed"),
         }
     }
 }
@@ -74,7 +74,7 @@ pub(super) fn container_spec(
                 spec.name
             ),
             waits: false,
-            is_brief: false,
+            event: Some("Failed"),
         });
     }
     let contexts = Contexts::new(&record.pod, spec);

@@ -31,7 +31,7 @@ pub(super) fn volume_spec(claimed: &ClaimedVolume) -> Option<VolumeSpec> {
     })
 }
 
-/// The CSI volumes of a pod, each with its name in the pod.
+/// The CSI volumes of a pod, each with its name in the pod. As with a kubelet, only those that a container mounts.
 pub(crate) fn requests<'a>(pod: &'a Pod, node: &NodeFacts) -> Vec<(&'a str, PodVolume)> {
     let volumes = pod.spec.iter().flat_map(|spec| &spec.volumes);
     let requests = volumes.filter_map(|volume| {
@@ -46,9 +46,23 @@ pub(crate) fn requests<'a>(pod: &'a Pod, node: &NodeFacts) -> Vec<(&'a str, PodV
             spec: Arc::clone(spec),
             read_only: spec.source.read_only || !is_written,
         };
-        Some((volume.name.as_str(), wanted))
+        is_mounted(pod, &volume.name).then_some((volume.name.as_str(), wanted))
     });
     requests.collect()
+}
+
+fn is_mounted(pod: &Pod, volume: &str) -> bool {
+    pod.spec.iter().any(|spec| {
+        let containers = spec.init_containers.iter().chain(&spec.containers);
+        let ephemeral = spec
+            .ephemeral_containers
+            .iter()
+            .filter_map(|container| container.ephemeral_container_common.as_ref());
+        containers
+            .flat_map(|container| &container.volume_mounts)
+            .chain(ephemeral.flat_map(|container| &container.volume_mounts))
+            .any(|mount| mount.name == volume)
+    })
 }
 
 fn pod_info(pod: &Pod, node: &NodeFacts) -> Option<PodInfo> {
@@ -102,8 +116,9 @@ mod tests {
 
     fn pod(priority: i32, volumes: &[&str]) -> Pod {
         let volumes = volumes.join(",");
+        let containers = r#"[{"volumeMounts": [{"name": "w"}, {"name": "r"}]}]"#;
         serde_json::from_str(&format!(
-            r#"{{"metadata": {{}}, "spec": {{"priority": {priority}, "volumes": [{volumes}]}}}}"#
+            r#"{{"metadata": {{}}, "spec": {{"priority": {priority}, "containers": {containers}, "volumes": [{volumes}]}}}}"#
         ))
         .unwrap()
     }
@@ -120,6 +135,12 @@ mod tests {
         let is_read_only = |volumes| requests(&pod(0, volumes), &node())[0].1.read_only;
         assert!(is_read_only(&[READS]));
         assert!(!is_read_only(&[READS, WRITES]));
+    }
+
+    #[test]
+    fn a_volume_that_no_container_mounts_is_not_requested() {
+        let unused = r#"{"name": "u", "persistentVolumeClaim": {"claimName": "data"}}"#;
+        assert_eq!(requests(&pod(0, &[unused]), &node()).len(), 0);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::probes::ProbeState;
 use super::probes_and_hooks::{HookCall, run_hooks_and_probes};
 use super::programs::NeededProgram;
 use super::restart::{Restart, decide};
-pub use super::starting::{RETRY_AFTER, cannot_start};
+pub use super::starting::{PathProblem, RETRY_AFTER, cannot_start};
 use super::starting::{start, write_files};
 use super::termination::{
     StopOptions, begin_stop, check_deadline, check_deletion, grace, stop, stop_container, stopping_note,

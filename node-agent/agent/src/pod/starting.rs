@@ -7,7 +7,7 @@ use chrono::TimeDelta;
 
 use super::container_spec::{SpecError, container_spec};
 use super::lifecycle::{Advance, Note, Step};
-use super::status::CONTAINER_CREATING;
+use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::files;
 use super::{
     ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, Role, api_access, enforcement,
@@ -16,6 +16,15 @@ use super::{
 
 /// The pause before a container that could not be prepared is tried again.
 pub const RETRY_AFTER: TimeDelta = TimeDelta::seconds(2);
+
+/// Why a container cannot mount a path of the node, with the message for users.
+#[derive(Debug)]
+pub enum PathProblem {
+    /// The path is missing, or of the wrong type.
+    Unavailable(String),
+    /// The `subPath` leads out of the volume.
+    BadSubPath(String),
+}
 
 /// Starts a container, or records why it cannot be started.
 pub(super) fn start(
@@ -70,8 +79,9 @@ pub(super) fn start(
         }
         Err(refusal) => {
             let container = &mut record.containers[index];
-            if !refusal.is_brief {
-                advance.notes.extend(refused(container, &refusal.message));
+            if let Some(reason) = refusal.event {
+                let note = refused(container, &refusal.message);
+                advance.notes.extend(note.map(|note| Note { reason, ..note }));
             }
             container.state = if refusal.waits {
                 ContainerState::Blocked {
@@ -127,7 +137,7 @@ impl PodRecord {
     pub fn paths_checked(
         &mut self,
         id: &ContainerId,
-        result: Result<(), String>,
+        result: Result<(), PathProblem>,
         now: WallTime,
     ) -> Option<Note> {
         let index = self.current(id)?;
@@ -141,7 +151,8 @@ impl PodRecord {
                 container.progress.paths_checked = true;
                 None
             }
-            Err(problem) => cannot_start(self, id, &problem, now),
+            Err(PathProblem::Unavailable(problem)) => cannot_start(self, id, &problem, now),
+            Err(PathProblem::BadSubPath(problem)) => retry_later(self, id, CONFIG_ERROR, &problem, now),
         }
     }
 
@@ -183,13 +194,23 @@ pub(super) fn write_files(
 
 /// Records that a container could not be started for a reason that is not in its spec. It is retried after a while.
 pub fn cannot_start(record: &mut PodRecord, id: &ContainerId, problem: &str, now: WallTime) -> Option<Note> {
+    retry_later(record, id, CONTAINER_CREATING, problem, now)
+}
+
+fn retry_later(
+    record: &mut PodRecord,
+    id: &ContainerId,
+    reason: &'static str,
+    problem: &str,
+    now: WallTime,
+) -> Option<Note> {
     let retry_at = now + RETRY_AFTER;
     let container = record
         .containers
         .iter_mut()
         .find(|container| container.name == id.container && container.run == id.run)?;
     container.state = ContainerState::Blocked {
-        reason: CONTAINER_CREATING,
+        reason,
         message: problem.to_owned(),
         retry_at: Some(retry_at),
     };

@@ -1,7 +1,7 @@
 //! Starting containers, and what prevents it, as short scripts.
 
 use super::container_spec::hostname;
-use super::lifecycle::{Step, advance, cannot_start};
+use super::lifecycle::{PathProblem, Step, advance, cannot_start};
 use super::settings::{Entries, SettingsKey, SettingsKind};
 use super::testing::{at, container, life, node, pod, simple};
 use super::*;
@@ -104,11 +104,15 @@ fn a_container_starts_when_what_it_mounts_from_the_node_is_there() {
     let mut life = life("Never", &[], &[mounting.to_owned()], volumes);
     assert_eq!((life.step().as_str(), life.step().as_str()), ("check a/0", ""));
     let id = life.id("a");
-    let missing = Err("it is missing".to_owned());
+    let missing = Err(PathProblem::Unavailable("it is missing".to_owned()));
     assert!(life.record.paths_checked(&id, missing, at(0)).is_some());
     assert_eq!((life.step().as_str(), life.requeue_at), ("", Some(2)));
     assert_eq!(life.at(2).step(), "check a/0");
-    assert_eq!(life.record.paths_checked(&id, Ok(()), at(2)), None);
+    let outside = Err(PathProblem::BadSubPath("it leads out".to_owned()));
+    assert!(life.record.paths_checked(&id, outside, at(2)).is_some());
+    assert_eq!(life.told("a"), "waiting CreateContainerConfigError x0");
+    assert_eq!(life.at(4).step(), "check a/0");
+    assert_eq!(life.record.paths_checked(&id, Ok(()), at(4)), None);
     assert_eq!(life.step(), "start a/0");
 }
 

@@ -25,6 +25,8 @@ pub const OWN_CONDITIONS: [&str; 4] = [
 
 /// The reason of a container that is being started. If a problem holds it up, a message names that. Source: Kubernetes.
 pub(crate) const CONTAINER_CREATING: &str = "ContainerCreating";
+/// The reason of a container whose spec is wrong, or refers to something that does not exist.
+pub(super) const CONFIG_ERROR: &str = "CreateContainerConfigError";
 
 /// How long the messages of all containers of a pod may be together, in bytes. Source: Kubernetes.
 const MESSAGES_BYTES_MAX: usize = 12 << 10;

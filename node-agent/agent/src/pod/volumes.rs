@@ -224,7 +224,7 @@ impl FileCollector<'_> {
             reason: CONTAINER_CREATING,
             message: format!("volume {:?} cannot be filled: {problem}", self.volume),
             waits: true,
-            is_brief: false,
+            event: Some("Failed"),
         }
     }
 }

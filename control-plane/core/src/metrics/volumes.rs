@@ -180,6 +180,7 @@ fn add_volume_info(volume: &PersistentVolume, samples: &mut Samples<'_>) {
     let host_path = source.and_then(|source| source.host_path.as_ref());
     let local = source.and_then(|source| source.local.as_ref());
     let nfs = source.and_then(|source| source.nfs.as_ref());
+    let csi = source.and_then(|source| source.csi.as_ref());
     let host_path_type = host_path.and_then(|host_path| host_path.r#type.as_deref());
     let local_fs = local.and_then(|local| local.fs_type.as_deref());
     samples.add(
@@ -192,6 +193,8 @@ fn add_volume_info(volume: &PersistentVolume, samples: &mut Samples<'_>) {
             ("local_fs", local_fs.unwrap_or_default()),
             ("nfs_server", nfs.map_or("", |nfs| &nfs.server)),
             ("nfs_path", nfs.map_or("", |nfs| &nfs.path)),
+            ("csi_driver", csi.map_or("", |csi| &csi.driver)),
+            ("csi_volume_handle", csi.map_or("", |csi| &csi.volume_handle)),
         ],
         1,
     );

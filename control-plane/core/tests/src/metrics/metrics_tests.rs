@@ -181,7 +181,7 @@ kube_persistentvolumeclaim_status_phase{namespace="default",persistentvolumeclai
 kube_persistentvolumeclaim_status_phase{namespace="default",persistentvolumeclaim="data",phase="Pending"} 0
 kube_persistentvolumeclaim_resource_requests_storage_bytes{namespace="default",persistentvolumeclaim="data"} 1073741824
 kube_persistentvolumeclaim_access_mode{namespace="default",persistentvolumeclaim="data",access_mode="ReadWriteOnce"} 1
-kube_persistentvolume_info{persistentvolume="disk",storageclass="own",reclaim_policy="Retain",host_path="/data",host_path_type="",local_path="",local_fs="",nfs_server="",nfs_path=""} 1
+kube_persistentvolume_info{persistentvolume="disk",storageclass="own",reclaim_policy="Retain",host_path="/data",host_path_type="",local_path="",local_fs="",nfs_server="",nfs_path="",csi_driver="",csi_volume_handle=""} 1
 kube_persistentvolume_claim_ref{persistentvolume="disk",name="data",claim_namespace="default"} 1
 kube_persistentvolume_capacity_bytes{persistentvolume="disk"} 2147483648
 "#,

@@ -26,46 +26,39 @@ use super::{filters, pod_plans};
 pub(crate) fn admit(
     snapshot: &Snapshot,
     node_info: &mut NodeInfo<'_>,
+    storage: &mut TakenBytes,
     pod: &Arc<Pod>,
     now: Time,
 ) -> Result<Plan, String> {
     if let Some(why) = why_node_is_awaited(node_info.node, pod) {
         return Err(why);
     }
-    let requirements = PodRequirements::of(snapshot, pod, Vec::new(), &TakenBytes::default());
-    if let Some(problem) = requirements.volumes.problem() {
+    let requirements = PodRequirements::of(snapshot, pod, Vec::new(), storage);
+    let volumes = &requirements.volumes;
+    let node = node_info.node;
+    let name = &node.metadata().name;
+    if let Some(problem) = volumes.problem() {
         return Err(problem.to_owned());
     }
-    if let Some(why) = requirements.volumes.driver_objection(node_info.node) {
+    if let Some(why) = volumes.driver_objection(node) {
         return Err(format!(
-            "node {} of spec.nodeName cannot mount its volumes yet: {why}",
-            node_info.name()
+            "node {name} of spec.nodeName cannot mount its volumes yet: {why}"
         ));
     }
     let refusal = objection(node_info, &requirements, pod);
-    if refusal.is_none() && !requirements.volumes.to_provision(node_info.node).is_empty() {
-        return Ok(pod_plans::provision(
-            pod,
-            &requirements.volumes,
-            node_info.node,
-            now,
-        ));
+    if refusal.is_none() {
+        volumes.take_slots(node, storage);
+        if !volumes.to_provision(node).is_empty() {
+            return Ok(pod_plans::provision(pod, volumes, node, now));
+        }
     }
     node_info.decide(&requirements.requests, refusal.is_none());
     let Some((reason, message)) = refusal else {
-        let on_node_loss = node_loss_policy::choose(snapshot, pod, &requirements.volumes, node_info.node);
-        let mut plan = taken(pod, on_node_loss.clone(), now);
-        let of_volumes = requirements.volumes.writes(pod, node_info.node, now);
-        plan.writes.extend(of_volumes);
-        let claims = requirements.volumes.on(node_info.node);
-        holders::record(
-            snapshot,
-            pod,
-            &claims,
-            node_info.name(),
-            on_node_loss.as_ref(),
-            &mut plan.writes,
-        );
+        let policy = node_loss_policy::choose(snapshot, pod, volumes, node);
+        let mut plan = taken(pod, policy.clone(), now);
+        plan.writes.extend(volumes.writes(pod, node, now));
+        let claims = volumes.on(node);
+        holders::record(snapshot, pod, &claims, name, policy.as_ref(), &mut plan.writes);
         return Ok(plan);
     };
     let mut failed = pod.as_ref().clone();

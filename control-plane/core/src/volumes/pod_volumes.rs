@@ -7,8 +7,7 @@ use std::sync::Arc;
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod, Volume};
 use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::StorageClass;
-use bosun_proto::volumes::claim_of;
-use bosun_proto::volumes::csi_source;
+use bosun_proto::volumes::{claim_of, csi_source};
 use bosun_proto::{Key, Object, Resource};
 
 use super::binding::{new_volume, take, with_volume};
@@ -92,7 +91,9 @@ impl PodVolumes {
             volumes.taken.clone_from(taken.get(snapshot));
         }
         if !volumes.open.is_empty() || !volumes.slots(&[]).is_empty() {
-            volumes.drivers.clone_from(taken.slots.get(snapshot));
+            volumes
+                .drivers
+                .clone_from(taken.slots.get_or_init(|| DriverSlots::of(snapshot)));
         }
         volumes
     }
@@ -204,16 +205,29 @@ impl PodVolumes {
         let slots = bound.chain(open).filter_map(|(claim, driver)| {
             Some(Slot {
                 driver: driver?,
-                claim_uid: &claim.metadata().uid,
+                claim,
             })
         });
         slots.collect()
     }
 
-    /// Counts the pod's volumes of CSI drivers on this node, for the pods after it.
-    pub fn take_slots(&self, node: &Node, taken: &mut TakenBytes) {
-        for slot in self.slots(&self.supplies(node).unwrap_or_default()) {
-            taken.slots.add(&node.metadata().name, &slot);
+    /// Counts the pod's volumes of CSI drivers on this node. Returns whether the volumes of later pods have to be read again.
+    pub fn take_slots(&self, node: &Node, taken: &mut TakenBytes) -> bool {
+        let mut has_changed = false;
+        if let Some(drivers) = taken.slots.get_mut() {
+            for slot in self.slots(&self.supplies(node).unwrap_or_default()) {
+                has_changed |= drivers.take(&node.metadata().name, &slot);
+            }
+        }
+        has_changed
+    }
+
+    /// Undoes the latest [`Self::take_slots`], by going back to the slots that this pod has seen.
+    pub fn give_back_slots(&self, node: &Node, taken: &mut TakenBytes) {
+        if let Some(drivers) = taken.slots.get_mut()
+            && !self.slots(&self.supplies(node).unwrap_or_default()).is_empty()
+        {
+            drivers.clone_from(&self.drivers);
         }
     }
 

@@ -174,13 +174,6 @@ impl<'a> Batch<'a> {
         pods: &[&'a Arc<Pod>],
         assignments: &[Assignment<'a>],
     ) -> GangState {
-        if self.splits_volume(assignments) {
-            self.take_back(assignments);
-            let message = "The pods of a gang can share a ReadWriteOnce claim of a CSI driver only on one node: select one node, \
-                           or use ReadWriteMany.";
-            self.leave_waiting(asked_by, pods, message);
-            return GangState::Waiting;
-        }
         if self.bind_claims(asked_by, assignments) {
             self.take_back(assignments);
             return GangState::Waiting;

@@ -1,7 +1,5 @@
 //! Makes the nodes of assigned pods the holders of their volumes.
 
-use std::collections::BTreeMap;
-
 use bosun_core::admission::node_loss_policy;
 use bosun_core::plan::Plan;
 use bosun_core::state::Write;
@@ -51,24 +49,5 @@ impl<'a> Batch<'a> {
         writes.any(|write| {
             matches!(write, Write::Replace { object, .. } if object.kind() == Kind::PersistentVolume && object.metadata().name == name)
         })
-    }
-
-    /// Whether these assignments would give several nodes a volume that only one may mount.
-    pub(super) fn splits_volume(&self, assignments: &[Assignment<'a>]) -> bool {
-        let mut nodes = BTreeMap::new();
-        assignments.iter().any(
-            |&Assignment {
-                 pod,
-                 group,
-                 node_index,
-             }| {
-                let claims = self.groups[group]
-                    .requirements
-                    .volumes
-                    .on(self.node_infos[node_index].node);
-                let mut volumes = holders::one_node_volumes(self.snapshot, pod, &claims).into_iter();
-                volumes.any(|volume| *nodes.entry(volume).or_insert(node_index) != node_index)
-            },
-        )
     }
 }

@@ -67,7 +67,7 @@ pub(crate) struct Batch<'a> {
     /// The pods that the batch has assigned, in this order.
     placed: Vec<Placed<'a>>,
     anti_affinity: AntiAffinity<'a>,
-    /// The bytes of the volumes on each node, with those that are created for these pods.
+    /// The volumes on each node, with those of these pods.
     taken_bytes: TakenBytes,
     /// By the uid of the Job.
     gangs: BTreeMap<&'a str, GangState>,
@@ -131,7 +131,8 @@ impl<'a> Batch<'a> {
     pub(crate) fn admit(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
         // Garbage collection handles pods whose node does not exist.
         if let Some(node_index) = node_info::find(&self.node_infos, &pod::spec(pod).node_name) {
-            match preassigned::admit(self.snapshot, &mut self.node_infos[node_index], pod, self.now) {
+            let node_info = &mut self.node_infos[node_index];
+            match preassigned::admit(self.snapshot, node_info, &mut self.taken_bytes, pod, self.now) {
                 Ok(plan) => self.record(asked_by, pod, plan),
                 Err(why) => self.leave_waiting(asked_by, &[pod], &why),
             }
@@ -224,7 +225,6 @@ impl<'a> Batch<'a> {
             return Vec::new();
         }
         let node_info = &self.node_infos[node_index];
-        volumes.take_slots(node_info.node, &mut self.taken_bytes);
         let new_bytes = volumes.new_bytes(node_info.node);
         if new_bytes > 0 {
             self.taken_bytes.add(self.snapshot, node_info.name(), new_bytes);

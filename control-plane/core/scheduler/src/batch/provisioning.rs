@@ -26,7 +26,6 @@ impl<'a> Batch<'a> {
             {
                 let volumes = &self.groups[group].requirements.volumes;
                 let node = self.node_infos[node_index].node;
-                volumes.take_slots(node, &mut self.taken_bytes);
                 let plan = pod_plans::provision(pod, volumes, node, self.now);
                 self.record(asked_by, pod, plan);
             }

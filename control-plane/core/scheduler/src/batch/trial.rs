@@ -50,6 +50,10 @@ impl<'a> Batch<'a> {
             node_index,
         } = assignment;
         self.node_infos[node_index].take(&self.groups[group].requirements);
+        let volumes = &self.groups[group].requirements.volumes;
+        if volumes.take_slots(self.node_infos[node_index].node, &mut self.taken_bytes) {
+            self.latest = None;
+        }
         self.placed.push((pod, node_index));
         self.count(pod, node_index, 1);
     }
@@ -63,10 +67,13 @@ impl<'a> Batch<'a> {
         } in assignments.iter().rev()
         {
             self.node_infos[node_index].give_back(&self.groups[group].requirements);
+            let volumes = &self.groups[group].requirements.volumes;
+            volumes.give_back_slots(self.node_infos[node_index].node, &mut self.taken_bytes);
             self.placed.pop();
             self.count(pod, node_index, -1);
             self.groups[group].forget_findings();
             self.chunk = None;
+            self.latest = None;
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod attachment_tests;
 mod provisioning_tests;
+mod slot_tests;
 
 use bosun_core::admission::{self, csi_report};
 use bosun_core::kinds::{pod, volume_attachment};
@@ -11,7 +12,7 @@ use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::node::{RegisteredCsiDriver, ReleasedVolume};
 use bosun_proto::node_loss::NODE_LOSS_POLICIES;
 use bosun_proto::storage_v1::VolumeAttachment;
-use bosun_proto::volumes::{CSI_VOLUMES, RELEASES_VOLUMES};
+use bosun_proto::volumes::{CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::{Value, json};
 
@@ -25,8 +26,14 @@ fn cluster() -> Fixture {
     let mut fixture = Fixture::new(1);
     for node in NODES {
         fixture.add_node(node, &[("cpu", "8"), ("memory", "8Gi"), ("pods", "100")]);
-        let features = json!({"declaredFeatures": [NODE_LOSS_POLICIES, CSI_VOLUMES, RELEASES_VOLUMES]});
-        set_status(&mut fixture, &Key::new(Kind::Node, "", node), &features);
+        let features = [
+            NODE_LOSS_POLICIES,
+            CSI_VOLUMES,
+            RELEASES_VOLUMES,
+            CLONES_AND_EPHEMERAL_VOLUMES,
+        ];
+        let status = json!({"declaredFeatures": features});
+        set_status(&mut fixture, &Key::new(Kind::Node, "", node), &status);
         register(&mut fixture, node, &[driver("zone", node)]);
     }
     for (class, mode) in [("now", "Immediate"), ("late", "WaitForFirstConsumer")] {

@@ -1,4 +1,4 @@
-//! Registration, provisioning, topology, limits and the reclaim policy.
+//! Registration, provisioning, topology and the reclaim policy.
 
 use bosun_core::kinds::{self, csi_node, persistent_volume, persistent_volume_claim};
 use bosun_core::node_health::NodeHealth;
@@ -142,28 +142,6 @@ fn pods_wait_for_a_node_with_the_driver_and_a_new_agent() {
         provision(&mut fixture, name, &NODES);
     }
     assert_eq!(attachments(&fixture), "n1 attaching, n1 attaching");
-}
-
-#[test]
-fn a_node_gets_no_more_volumes_than_its_driver_allows() {
-    let mut fixture = cluster();
-    let names = ["a", "b", "c"];
-    for name in names {
-        add_claim(&mut fixture, name, "now", "ReadWriteOnce");
-        provision(&mut fixture, name, &["n1"]);
-    }
-    for name in names {
-        create_pod(&mut fixture, name, name, "");
-    }
-    fixture.settle();
-    assert_waits(&fixture, "c", "exceed max volume count");
-    add_pod(&mut fixture, "beside-b", "b", "");
-    assert_eq!(node_of(&fixture, "beside-b"), "n1");
-    fixture.fail("a");
-    fixture.settle();
-    assert_eq!(node_of(&fixture, "c"), "");
-    release(&mut fixture, "n1");
-    assert_eq!(node_of(&fixture, "c"), "n1");
 }
 
 #[test]

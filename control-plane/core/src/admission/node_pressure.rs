@@ -9,7 +9,7 @@ use bosun_proto::{Kind, Object, Resource};
 use crate::kinds::{controller_of, node, pod};
 use crate::plan::Note;
 use crate::state::{Snapshot, Write};
-use crate::volumes::holders;
+use crate::volumes::{csi, holders};
 
 /// The first format of entries whose readers all end a node's shutdown when an agent joins.
 const SHUTDOWN_FORMAT: u32 = 6;
@@ -37,14 +37,17 @@ pub fn report(snapshot: &Snapshot, node: &str, said: &[NodeCondition], now: Time
     (noted.status != stored.status).then(|| Write::replace(&Object::from(stored.clone()), noted))
 }
 
-/// The write for an agent's report that it has stopped all pods that a restored state does not know; `None` when nothing changes.
-pub fn surplus_stopped(snapshot: &Snapshot, node: &str) -> Option<Write> {
-    let stored = snapshot
-        .find::<Node>("", node)
-        .filter(|node| node::unknown_pods::is_set(node))?;
+/// The writes for an agent's report that it has stopped all pods that a restored state does not know, and released their volumes.
+pub fn surplus_stopped(snapshot: &Snapshot, node: &str) -> Vec<Write> {
+    let stored = snapshot.find::<Node>("", node);
+    let Some(stored) = stored.filter(|node| node::unknown_pods::is_set(node)) else {
+        return Vec::new();
+    };
     let mut cleared = stored.as_ref().clone();
     node::unknown_pods::clear(&mut cleared);
-    Some(Write::replace(&Object::from(stored.clone()), cleared))
+    let mut writes = csi::attach_again(snapshot, node);
+    writes.push(Write::replace(&Object::from(stored.clone()), cleared));
+    writes
 }
 
 /// The warning for a Job whose pod succeeds while its node shuts down. The program may only have obeyed SIGTERM, but the success

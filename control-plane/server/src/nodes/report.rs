@@ -77,8 +77,7 @@ pub(super) async fn process(
         carry_out(replica, node, &about, &check_session, plan).await?;
     }
     if request.surplus_stopped {
-        let decide =
-            |snapshot: &Snapshot| (Vec::from_iter(node_pressure::surplus_stopped(snapshot, node)), ());
+        let decide = |snapshot: &Snapshot| (node_pressure::surplus_stopped(snapshot, node), ());
         let too_fast = || format!("node {node} changes too fast to update its conditions");
         apply(replica, &check_session, decide, too_fast).await?;
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{
-    CsiPersistentVolumeSource, PersistentVolume, PersistentVolumeClaim, Secret, SecretReference,
+    CsiPersistentVolumeSource, Node, PersistentVolume, PersistentVolumeClaim, Secret, SecretReference,
 };
 use bosun_proto::node::CsiVolume;
 use bosun_proto::storage_v1::{VolumeAttachment, VolumeError};
@@ -12,6 +12,7 @@ use bosun_proto::volumes::csi_source;
 use bosun_proto::{Key, Kind, Resource};
 
 use super::{attaches, attachment_key, awaits_node_expansion, driver_spec, is_for_one_node};
+use crate::kinds::node::unknown_pods;
 use crate::kinds::{persistent_volume, volume_attachment};
 use crate::state::Snapshot;
 use crate::volumes::holders;
@@ -108,6 +109,12 @@ fn finished_attachment<'a>(
         Err(format!(
             "PersistentVolume {attached_as:?} has the same volumeHandle, and is attached to this node: use only one of the two"
         ))
+    } else if snapshot
+        .find::<Node>("", node)
+        .is_some_and(|node| unknown_pods::is_set(node))
+    {
+        // The transaction that ends this condition also changes the attachment, so the Node need not be one of the inputs.
+        Err("the cluster was restored, and this node has to stop its surplus pods first".into())
     } else if status.attached {
         Ok(attachment)
     } else {

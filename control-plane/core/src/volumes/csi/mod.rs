@@ -6,14 +6,14 @@ mod slots;
 use std::fmt::Write as _;
 
 use bosun_proto::core_v1::{CsiPersistentVolumeSource, PersistentVolume, PersistentVolumeClaim};
-use bosun_proto::storage_v1::{CsiDriver, CsiDriverSpec};
+use bosun_proto::storage_v1::{CsiDriver, CsiDriverSpec, VolumeAttachment};
 use bosun_proto::volumes::{DETACH_FENCES, csi_source};
 use bosun_proto::{Key, Kind, Resource};
 use ring::digest::{SHA256, digest};
 
 use super::holders;
-use crate::kinds::{persistent_volume, persistent_volume_claim};
-use crate::state::Snapshot;
+use crate::kinds::{persistent_volume, persistent_volume_claim, volume_attachment};
+use crate::state::{Snapshot, Write};
 use crate::validation::names;
 
 pub use for_agent::{for_agent, inputs};
@@ -46,6 +46,21 @@ pub fn attaches(snapshot: &Snapshot, driver: &str) -> bool {
 
 fn driver_spec<'a>(snapshot: &'a Snapshot, driver: &str) -> Option<&'a CsiDriverSpec> {
     snapshot.find::<CsiDriver>("", driver)?.spec.as_ref()
+}
+
+/// The writes that make attachers repeat the attachments of a node. After a restore, a volume may be detached although its
+/// VolumeAttachment says otherwise, and the recorded device may be another disk. The node must have no stale mount, because an attach ends
+/// the fence of a detach.
+pub(crate) fn attach_again(snapshot: &Snapshot, node: &str) -> Vec<Write> {
+    let writes = snapshot.volumes_held_by(node).filter_map(|volume| {
+        let stored = snapshot.find_key::<VolumeAttachment>(&attachment_key(csi_source(volume)?, node))?;
+        let mut repeated = stored.as_ref().clone();
+        repeated.status.as_mut()?.attached = false;
+        // Another PersistentVolume may have the same handle.
+        let is_own = volume_attachment::volume_name(stored)? == volume.metadata().name;
+        is_own.then(|| Write::replace(&stored.clone().into(), repeated))
+    });
+    writes.collect()
 }
 
 /// Whether an administrator has said that no node can write to this volume after its detach.

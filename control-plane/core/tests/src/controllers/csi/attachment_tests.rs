@@ -1,5 +1,6 @@
 //! When a volume is attached and detached, and what its node is told.
 
+use bosun_core::admission::node_pressure;
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::persistent_volume_claim;
 use bosun_core::node_health::NodeHealth;
@@ -127,22 +128,40 @@ fn a_driver_that_does_not_attach_does_not_fence() {
     assert_waits(&fixture, "next", "bosun declare-off n1");
 }
 
+fn mark_restored(fixture: &mut Fixture, node: &str) {
+    let stored = fixture.get::<Node>(node);
+    let mut marked = stored.clone();
+    unknown_pods::set(&mut marked);
+    fixture.must(vec![Write::replace(&stored.into(), marked)]);
+    fixture.settle();
+}
+
+fn report_surplus_stopped(fixture: &mut Fixture, node: &str) {
+    fixture.must(node_pressure::surplus_stopped(&fixture.snapshot(), node));
+    fixture.settle();
+}
+
 #[test]
 fn nothing_is_detached_until_all_nodes_have_reported_after_a_restore() {
-    let change_n2 = |fixture: &mut Fixture, change: fn(&mut Node)| {
-        let stored = fixture.get::<Node>("n2");
-        let mut changed = stored.clone();
-        change(&mut changed);
-        fixture.must(vec![Write::replace(&stored.into(), changed)]);
-        fixture.settle();
-    };
     let mut fixture = running("ReadWriteOnce", "", "");
-    change_n2(&mut fixture, unknown_pods::set);
+    mark_restored(&mut fixture, "n2");
     fixture.fail("first");
     release(&mut fixture, "n1");
     assert_eq!(attachments(&fixture), "n1 attached");
-    change_n2(&mut fixture, unknown_pods::clear);
+    report_surplus_stopped(&mut fixture, "n2");
     assert_eq!(attachments(&fixture), "n1 detaching");
+}
+
+#[test]
+fn a_restored_attachment_is_repeated_before_the_next_mount() {
+    let mut fixture = running("ReadWriteOnce", "", "");
+    mark_restored(&mut fixture, "n1");
+    assert_eq!(attachments(&fixture), "n1 attached");
+    assert!(told(&fixture, "n1").obstacle.contains("restored"));
+    report_surplus_stopped(&mut fixture, "n1");
+    assert!(told(&fixture, "n1").obstacle.contains("to attach"));
+    run_attacher(&mut fixture);
+    assert_eq!(told(&fixture, "n1").obstacle, "");
 }
 
 #[test]

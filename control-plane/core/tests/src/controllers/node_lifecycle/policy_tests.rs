@@ -360,7 +360,7 @@ fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
     let Some(Write::Replace {
         object: Object::Node(reported),
         ..
-    }) = node_pressure::surplus_stopped(&restored, "n1")
+    }) = node_pressure::surplus_stopped(&restored, "n1").pop()
     else {
         panic!("the report changes the node");
     };

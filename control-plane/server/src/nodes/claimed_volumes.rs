@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::kinds::{persistent_volume_claim, pod};
 use bosun_core::state::Snapshot;
-use bosun_core::volumes::clones;
-use bosun_core::volumes::csi;
+use bosun_core::volumes::{clones, csi, directory_owner};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{ClaimedVolume, Settings};
 use bosun_proto::{Key, Kind, Resource};
@@ -82,7 +81,7 @@ fn claimed_volume(
     ClaimedVolume {
         namespace: key.namespace.to_string(),
         claim: key.name.to_string(),
-        claim_uid: claim.map_or_else(String::new, |claim| claim.metadata().uid.clone()),
+        claim_uid: volume.map_or_else(String::new, |volume| directory_owner(volume).to_owned()),
         volume: volume.map(|volume| volume.as_ref().clone()),
         clone_order: claim
             .zip(volume)

@@ -115,14 +115,6 @@ pub(crate) fn recorded_volumes<'a>(
     })
 }
 
-/// The names of the pod's volumes that only one node may mount.
-pub fn one_node_volumes(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>]) -> Vec<String> {
-    recorded_volumes(snapshot, pod, claims)
-        .filter(|(_, access)| *access == Access::OneNode)
-        .map(|(volume, _)| volume.metadata().name.clone())
-        .collect()
-}
-
 /// Makes the node a holder, in the transaction `writes` that assigns the pod to it. The transaction may change the volumes already.
 pub fn record(
     snapshot: &Snapshot,

@@ -16,8 +16,8 @@ use crate::state::{Snapshot, Write};
 
 pub use crate::kinds::volume_holder::{Holder, of};
 pub(super) use assignment::AllowedNodes;
+pub use assignment::record;
 pub(crate) use assignment::recorded_volumes;
-pub use assignment::{one_node_volumes, record};
 pub use proofs::{after_reboot, fence, fences_of_lost_node, has_signed_off_released, release};
 pub(crate) use usage::writes_to;
 

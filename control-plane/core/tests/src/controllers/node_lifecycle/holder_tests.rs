@@ -366,10 +366,7 @@ fn no_writer_starts_while_a_restored_state_may_lack_holders() {
     change_node(&mut fixture, node::unknown_pods::set);
     start(&mut fixture, "first", "n2", STOPS);
     assert!(obstacle(&fixture, "first").contains("since the cluster was restored"));
-    fixture.must(Vec::from_iter(node_pressure::surplus_stopped(
-        &fixture.snapshot(),
-        "n1",
-    )));
+    fixture.must(node_pressure::surplus_stopped(&fixture.snapshot(), "n1"));
     fixture.settle();
     assert_eq!(record(&fixture), ["n2"]);
 }

@@ -12,7 +12,7 @@ use bosun_core::kinds::{Rules, node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_core::volumes::maintenance::{self, INCOMING_SUFFIX, MAINTENANCE, reason};
-use bosun_core::volumes::{hand_over, holders, with_volume};
+use bosun_core::volumes::{hand_over, holders, reference_to, with_volume};
 use bosun_proto::core_v1::{
     Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod,
 };
@@ -122,13 +122,13 @@ impl Swap<'_> {
         // This comes first, so that quotas have room for the claim of the old volume.
         plan.writes.push(Write::delete(&self.incoming.clone().into()));
         let mut message = format!("the claim has volume {} now", new.metadata().name);
-        let mut taken = hand_over(new, self.claim);
+        // The directory gets a new owner. Otherwise, a cluster that is restored from before the swap could delete it as an unfinished copy.
+        let mut taken = new.as_ref().clone();
+        let spec = taken.spec.get_or_insert_default();
+        spec.claim_ref = Some(reference_to(self.claim));
         if let Some(old) = self.volume_of(self.claim) {
             if persistent_volume::spec(old).persistent_volume_reclaim_policy == RETAIN {
-                taken
-                    .spec
-                    .get_or_insert_default()
-                    .persistent_volume_reclaim_policy = RETAIN.into();
+                spec.persistent_volume_reclaim_policy = RETAIN.into();
             }
             let old_claim = self.old_claim(old);
             message = format!("{message}; claim {} has the old data", old_claim.metadata().name);

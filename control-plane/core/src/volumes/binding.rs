@@ -17,7 +17,7 @@ use crate::kinds::persistent_volume::{self, HOSTNAME_LABEL, STORAGE};
 use crate::kinds::persistent_volume_claim;
 use crate::state::Write;
 
-/// The annotation by which a directory keeps its owner through a swap. An agent hears of another claim only when a pod uses that claim.
+/// The annotation by which the old directory of a swap keeps its owner. An agent hears of another claim only when a pod uses that claim.
 const DIRECTORY_OWNER: &str = "bosun.dev/directory-owner";
 
 /// The writes that give a claim a volume which exists.
@@ -59,7 +59,7 @@ pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
     status.last_phase_transition_time = Some(now);
 }
 
-/// The volume after a swap has given it to another claim.
+/// The old volume of a swap, reserved for the claim that keeps it.
 pub fn hand_over(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> PersistentVolume {
     let mut given = volume.clone();
     given.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
@@ -83,7 +83,7 @@ pub fn directory_owner(volume: &PersistentVolume) -> &str {
 }
 
 /// The `claimRef` of a volume that belongs to this claim.
-fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
+pub fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
     let metadata = claim.metadata();
     ObjectReference {
         kind: Kind::PersistentVolumeClaim.info().kind.into(),

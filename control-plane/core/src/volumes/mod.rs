@@ -27,6 +27,7 @@ use crate::state::Snapshot;
 pub use binding::bind;
 pub use binding::directory_owner;
 pub use binding::hand_over;
+pub use binding::reference_to;
 pub use binding::set_phase;
 pub use binding::with_volume;
 pub use claim_facts::{BACKUP_OF, ClaimFacts};

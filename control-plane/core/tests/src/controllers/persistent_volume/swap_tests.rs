@@ -161,10 +161,10 @@ fn the_old_data_has_a_claim_that_a_quota_counts_and_each_directory_goes_with_its
     let volume = volume_of(&fixture, "data").key();
     take(&mut fixture, &MOVE[..1]);
     let old = maintenance::old_claim_name("data", &fixture.get(INCOMING));
-    // The agents have recorded these uids.
+    // No order for the incoming claim may match the new directory.
     let directories = [
         (old.as_str(), "n1", uid(&fixture, "data")),
-        ("data", "n2", uid(&fixture, INCOMING)),
+        ("data", "n2", uid(&fixture, "data")),
     ];
     take(&mut fixture, &MOVE[1..]);
     assert_eq!(phase_of(&fixture, &old), "Bound");

@@ -4,6 +4,7 @@ import itertools
 import mmap
 import os
 import sys
+import time
 
 BYTES = 16 << 20
 
@@ -14,7 +15,8 @@ found = list(counters)
 if found != sorted(found, reverse=True) or found[0] - found[-1] > 1:
     sys.exit(f"torn: the pages have {len(set(found))} different counters")
 print(f"intact {found[0]}", flush=True)
-os.nice(5)
 for counter in itertools.count(found[0]):
     for page in range(len(counters)):
         counters[page] = counter
+    # A copy takes several times as long, so it is still torn without a freeze.
+    time.sleep(0.002)

@@ -47,7 +47,7 @@ start_until() {
     : >~/output
     "${as_user[@]}" ~/bosun volume "${@:2}" &>~/output &
     command=$!
-    until has_reached "$1" || ! kill -0 "$command" 2>/dev/null; do sleep 0.02; done
+    until has_reached "$1" || ! kill -0 "$command" 2>/dev/null; do sleep 0.1; done
 }
 
 # interrupt STEP repeat|abort NEW_FINGERPRINT ARGUMENT...
@@ -65,7 +65,7 @@ interrupt() {
         check_files "$old"
     else
         [ "$2" = abort ] || bosun volume "${@:4}"
-        expect Released bosun get pv "$volume"
+        expect .old- bosun get pv "$volume"
         check_files "$3"
     fi
 }
@@ -89,12 +89,14 @@ try_moves() {
     check_files "$files"
     [ "$(in_files 'xargs <runs')" = 'start stop start' ] || fail 'the last write is lost'
     bosun uncordon "$(other_node)"
-    bosun patch pv "$volume" -p 'spec: {persistentVolumeReclaimPolicy: Delete}'
+    delete_old_data
     expect 'not found' bosun get pv "$volume"
     [ -z "$(find ~/cluster -name "$volume")" ] || fail 'the old data was not deleted'
     for step in claim Running StoppingPods reader copying verifying Completed; do
         for next in repeat abort; do interrupt "$step" "$next" "$files" move "$claim" --to "$(other_node)"; done
     done
+    delete_old_data
+    expect '<1>' sh -c 'echo "<$(ls -d ~/cluster/machines/*/data/persistent-volumes/* | wc -l)>"'
 
     echo '--- the new node dies during the copy'
     local target
@@ -103,6 +105,37 @@ try_moves() {
     destroy "$target"
     ! wait "$command" || fail 'the move has succeeded without its node'
     grep 'is unchanged' ~/output || fail "the move was not undone: $(<~/output)"
+    check_files "$files"
+}
+
+# Kills the server, and keeps it away until all leases have expired.
+outage() {
+    local server starter
+    server=$(pgrep --newest --full "server .*$HOME/cluster/machines/server-1")
+    starter=$(pgrep --full 'bosun up')
+    kill -STOP "$starter"
+    kill -KILL "$server"
+    sleep 15
+    kill -CONT "$starter"
+}
+
+# Neither command may leave the claim's pod waiting.
+try_outage() {
+    local files
+    start_repository
+    start_files
+    write_files
+    files=$(fingerprint)
+    bosun volume backup "$claim" --secret backups
+    in_files 'date >newer'
+    start_until Running restore "$claim"
+    outage
+    wait "$command" || fail "the restore has failed: $(<~/output)"
+    check_files "$files"
+    bosun uncordon node-2
+    start_until copying move "$claim" --to node-2
+    outage
+    wait "$command" || grep 'is unchanged' ~/output || fail "the move was not undone: $(<~/output)"
     check_files "$files"
 }
 

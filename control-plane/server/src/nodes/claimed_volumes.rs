@@ -7,7 +7,7 @@ use bosun_core::state::Snapshot;
 use bosun_core::volumes::{clones, csi, directory_owner};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{ClaimedVolume, Settings};
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind};
 
 /// The claims that were sent in a session.
 #[derive(Debug, Default)]

@@ -11,6 +11,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 from typing import Any
@@ -46,7 +47,8 @@ def unmount(path: str) -> None:
 def stage(request: Any) -> None:
     mount = request.volume_capability.mount
     if not is_mounted(request.staging_target_path):
-        run("mount", "-t", mount.fs_type, "-o", ",".join(mount.mount_flags), request.publish_context["device"], request.staging_target_path)
+        device = request.publish_context["device"]
+        run("mount", "-t", mount.fs_type or "ext4", "-o", ",".join(mount.mount_flags), device, request.staging_target_path)
 
 
 def publish(request: Any) -> None:
@@ -56,9 +58,16 @@ def publish(request: Any) -> None:
         run("mount", "-o", "bind,ro" if request.readonly else "bind", request.staging_target_path, request.target_path)
 
 
+def unpublish(request: Any) -> None:
+    unmount(request.target_path)
+    with suppress(FileNotFoundError):
+        Path(request.target_path).rmdir()
+
+
 def expand(request: Any) -> None:
     """Leaves the file system as it is. The trial checks the arguments."""
-    assert is_mounted(request.volume_path), "the volume is not published"
+    if not is_mounted(request.volume_path):
+        raise FileNotFoundError("the volume is not published")
 
 
 METHODS: dict[str, Callable[[Any], dict[str, Any] | None]] = {
@@ -73,8 +82,16 @@ METHODS: dict[str, Callable[[Any], dict[str, Any] | None]] = {
     "NodeStageVolume": stage,
     "NodePublishVolume": publish,
     "NodeExpandVolume": expand,
-    "NodeUnpublishVolume": lambda request: unmount(request.target_path),
+    "NodeUnpublishVolume": unpublish,
     "NodeUnstageVolume": lambda request: unmount(request.staging_target_path),
+}
+# Source: the CSI specification.
+REQUIRED_FIELDS = {
+    "NodeStageVolume": {"volume_id", "staging_target_path", "volume_capability"},
+    "NodePublishVolume": {"volume_id", "target_path", "volume_capability"},
+    "NodeExpandVolume": {"volume_id", "volume_path"},
+    "NodeUnpublishVolume": {"volume_id", "target_path"},
+    "NodeUnstageVolume": {"volume_id", "staging_target_path"},
 }
 
 
@@ -91,12 +108,16 @@ def ask(phase: str, method: str, request: Any) -> str:
 
 def handler(messages: Any, method: Any) -> Any:
     def answer(request: Any, context: grpc.ServicerContext) -> Any:
+        if missing := REQUIRED_FIELDS.get(method.name, set()) - {field.name for field, _ in request.ListFields()}:
+            context.abort(grpc.StatusCode.INVALID_ARGUMENT, f"the request lacks {missing}")
         lock = volume_locks.setdefault(request.volume_id, Lock()) if hasattr(request, "volume_id") else Lock()
         if not lock.acquire(blocking=False):
             context.abort(grpc.StatusCode.ABORTED, "another call for this volume is in progress")
         try:
             fields = None if ask("before", method.name, request) == "pretend" else METHODS[method.name](request)
             ask("after", method.name, request)
+        except FileNotFoundError as error:
+            context.abort(grpc.StatusCode.NOT_FOUND, str(error))
         finally:
             lock.release()
         return getattr(messages, method.output_type.name)(**fields or {}).SerializeToString()

@@ -452,7 +452,7 @@ mod tests {
             writes: plan.writes,
         });
         assert!(matches!(outcome, Outcome::Applied(_)));
-        let mut driver = Driver::new(replica, host, routine_events, webhooks);
+        let mut driver = Driver::new(replica.clone(), host, routine_events, webhooks);
         for (format, is_idle) in [(7, false), (7, true), (8, false)] {
             let commands = Vec::new();
             machine.apply(Entry { commands, format }).unwrap();

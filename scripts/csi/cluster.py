@@ -113,6 +113,11 @@ class Cluster:
         )
         return start(self.work / f"{name}.log", BOSUN, "server", *options.split())
 
+    def kill_servers(self) -> None:
+        for server in self.servers.values():
+            server.kill()
+            server.wait()
+
     def restart_leader(self) -> None:
         line = until("a leader", lambda: [line for line in self.bosun("servers").splitlines() if "leader" in line.lower().split()])[0]
         address = next(address for address in self.addresses if address in line)

@@ -161,6 +161,24 @@ def fail_over(rig: Rig, writer: Writer) -> float:
     return seconds
 
 
+def outage(rig: Rig) -> None:
+    """Without servers, a pod that waits for its node goes on writing. One that may fail over releases its volume, and comes back."""
+    stays = Writer(rig, "stays")
+    stays.writes()
+    with trusting_detaches(rig):
+        stops = Writer(rig, "stops")
+        stops.writes()
+        rig.kill_servers()
+        until("the volume is released", lambda: rig.calls.of("stops", "NodeUnstageVolume"))
+        stays.writes()
+        rig.servers = {address: rig.start_server(address) for address in rig.addresses}
+        stops.writes()
+    assert not rig.calls.of("stays", "NodeUnpublishVolume")
+    stays.stop()
+    stops.finish()
+    stays.finish()
+
+
 def kills(victim: str, rig: Rig) -> None:
     """A kill before or after any call leaks no mount and no attachment."""
     for method, phase in product(LIFE, ("before", "after")):
@@ -201,7 +219,10 @@ def kill_at(rig: Rig, victim: str, method: str, phase: str, is_abandoned: bool =
 
 
 SCENARIOS: dict[str, Callable[[Rig], None]] = {
-    **{scenario.__name__.replace("_", "-"): scenario for scenario in (lifecycle, false_success, hang, reboot, no_fence, false_fence, cuts)},
+    **{
+        scenario.__name__.replace("_", "-"): scenario
+        for scenario in (lifecycle, false_success, hang, reboot, outage, no_fence, false_fence, cuts)
+    },
     **{f"kill-{victim}": partial(kills, victim) for victim in ("agent", "driver", "leader")},
 }
 

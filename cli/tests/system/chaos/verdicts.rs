@@ -39,9 +39,10 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     services(&mut table);
     cron_jobs(&mut table);
     let file = table.place.file("all.yaml", table.manifests.join("\n---\n"));
+    // After the third loss of one node, its containers back off for 20 s.
     let mut trial = start_without_root(
         &table.place,
-        &format!("chaos {file} --seed {SEED} --faults kill-node --settle 20s"),
+        &format!("chaos {file} --seed {SEED} --faults kill-node --settle 30s"),
     );
     loop {
         let line = trial.until("");

@@ -44,18 +44,30 @@ def unmount(path: str) -> None:
         run("umount", path)
 
 
+def staged(request: Any) -> str:
+    """A subdirectory, so that the agent has to look below the staging path."""
+    return f"{request.staging_target_path}/disk"
+
+
 def stage(request: Any) -> None:
     mount = request.volume_capability.mount
-    if not is_mounted(request.staging_target_path):
+    if not is_mounted(staged(request)):
         device = request.publish_context["device"]
-        run("mount", "-t", mount.fs_type or "ext4", "-o", ",".join(mount.mount_flags), device, request.staging_target_path)
+        Path(staged(request)).mkdir(exist_ok=True)
+        run("mount", "-t", mount.fs_type or "ext4", "-o", ",".join(mount.mount_flags), device, staged(request))
+
+
+def unstage(request: Any) -> None:
+    unmount(staged(request))
+    with suppress(FileNotFoundError):
+        os.rmdir(staged(request))
 
 
 def publish(request: Any) -> None:
-    assert is_mounted(request.staging_target_path), "the volume is not staged"
+    assert is_mounted(staged(request)), "the volume is not staged"
     if not is_mounted(request.target_path):
         Path(request.target_path).mkdir(exist_ok=True)
-        run("mount", "-o", "bind,ro" if request.readonly else "bind", request.staging_target_path, request.target_path)
+        run("mount", "-o", "bind,ro" if request.readonly else "bind", staged(request), request.target_path)
 
 
 def unpublish(request: Any) -> None:
@@ -83,7 +95,7 @@ METHODS: dict[str, Callable[[Any], dict[str, Any] | None]] = {
     "NodePublishVolume": publish,
     "NodeExpandVolume": expand,
     "NodeUnpublishVolume": unpublish,
-    "NodeUnstageVolume": lambda request: unmount(request.staging_target_path),
+    "NodeUnstageVolume": unstage,
 }
 # Source: the CSI specification.
 REQUIRED_FIELDS = {

@@ -59,10 +59,10 @@ def false_success(rig: Rig) -> None:
         writer = Writer(rig, "pretended")
         writer.shows("the node sees no mount")
     writer.writes()
-    with rig.calls.hooked(lambda call: "pretend" if call.method == "NodeUnstageVolume" else "go"):
-        writer.stop()
-        until("the call is repeated", lambda: rig.calls.of("pretended", "NodeUnstageVolume")[1:])
-    writer.finish()
+    unmounts = ("NodeUnpublishVolume", "NodeUnstageVolume")
+    with rig.calls.hooked(lambda call: "pretend" if call.method in unmounts and len(rig.calls.of("pretended", call.method)) == 1 else "go"):
+        writer.finish()
+    assert all(rig.calls.of("pretended", method)[1:] for method in unmounts)
 
 
 def hang(rig: Rig) -> None:

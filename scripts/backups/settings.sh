@@ -12,7 +12,7 @@ try_team() {
     start_writer files busybox sh 'umask 077; [ -e /data/private ] || echo first >/data/private; sleep 3600'
     bosun label namespace default "pod-security.kubernetes.io/enforce=$level"
     bosun apply -f - <<END
-{apiVersion: v1, kind: ResourceQuota, metadata: {name: team}, spec: {hard: {limits.memory: 1Gi, requests.cpu: 1, requests.storage: 35Mi}}}
+{apiVersion: v1, kind: ResourceQuota, metadata: {name: team}, spec: {hard: {limits.memory: 2Gi, requests.cpu: 1, requests.storage: 35Mi}}}
 ---
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: near}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}}
 END

@@ -109,3 +109,21 @@ async fn a_silent_export_holds_up_no_restore_unless_the_pod_was_its_single_write
         until(&script, |script| script.has_stopped_surplus).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unmounted_csi_volume_is_released_while_a_pod_waits_for_another_claim() {
+    let waiting = pod(
+        r#"{"metadata": {"name": "other", "namespace": "default", "uid": "other"},
+        "spec": {"containers": [{"name": "main", "command": ["run"]}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "unknown"}}]}}"#,
+    );
+    let disk = r#"{"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "d", "volumeHandle": "h"}}}"#;
+    let orders = vec![ReleaseOrder {
+        volume: Some(serde_json::from_str(disk).unwrap()),
+        number: 7,
+    }];
+    let script = spawn_rig();
+    script.lock().unwrap().assigned = vec![waiting];
+    script.lock().unwrap().after_pods = Some(Event::ReleaseVolumes(ReleaseVolumes { orders }));
+    until(&script, |script| script.released == [7]).await;
+}

@@ -84,3 +84,22 @@ fn a_gang_spreads_only_if_its_volume_can() {
         );
     }
 }
+
+#[test]
+fn a_driver_registers_only_within_the_limits_of_its_name_id_and_topology() {
+    for (name_bytes, id_bytes, keys, is_accepted) in [
+        (63, 256, 32, true),
+        (64, 1, 1, false),
+        (1, 257, 1, false),
+        (1, 1, 33, false),
+    ] {
+        let reported = RegisteredCsiDriver {
+            name: "d".repeat(name_bytes),
+            node_id: "i".repeat(id_bytes),
+            volumes_max: 0,
+            topology: (0..keys).map(|key| (format!("key-{key}"), "a".into())).collect(),
+        };
+        let refusals = register(&mut cluster(), "n1", &[reported]);
+        assert_eq!(refusals.is_empty(), is_accepted, "{name_bytes} {id_bytes} {keys}");
+    }
+}

@@ -162,6 +162,18 @@ fn pods_that_share_an_export_spread_over_many_nodes_without_a_back_off() {
 }
 
 #[test]
+fn the_plans_of_one_batch_do_not_conflict_over_a_volume() {
+    let mut fixture = two_nodes();
+    fixture.apply(&writer("first", "n1", ""));
+    fixture.apply(&writer("second", "n2", ""));
+    let snapshot = fixture.snapshot();
+    for (_, plan) in bosun_scheduler::schedule(&snapshot, &bosun_scheduler::keys(&snapshot), fixture.now()) {
+        fixture.must(plan.writes);
+    }
+    assert_eq!(record(&fixture).len(), 1);
+}
+
+#[test]
 fn only_the_answer_to_the_standing_order_releases_the_volume() {
     let mut fixture = idle_holder();
     let number = order(&fixture);

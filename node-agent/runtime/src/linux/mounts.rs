@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use bosun_host::Host;
 use bosun_launcher::path_of;
 use rustix::fs::{
-    CWD, FileType, Gid, Mode, OFlags, ResolveFlags, Uid, chmod, fstat, mkdirat, open, openat, openat2, stat,
-    statfs, sync, syncfs,
+    AtFlags, CWD, FileType, Gid, Mode, OFlags, ResolveFlags, StatxFlags, Uid, chmod, fstat, mkdirat, open,
+    openat, openat2, stat, statfs, statx, sync, syncfs,
 };
 use rustix::io::Errno;
 use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
@@ -108,7 +108,9 @@ pub fn is_mounted(path: &Path) -> io::Result<bool> {
 /// Unmounts a directory that does not exist any more on its NFS server, so that the one that has replaced it can be mounted.
 /// Containers keep their own mounts.
 pub fn unmount_stale(path: &Path) -> Result<(), Errno> {
-    if matches!(stat(path), Err(Errno::STALE)) {
+    // `stat` would answer from the attribute cache for 30 to 60 s (nfs(5)).
+    let attributes = statx(CWD, path, AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS);
+    if matches!(attributes, Err(Errno::STALE)) {
         unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?;
     }
     Ok(())

@@ -115,7 +115,8 @@ async fn an_unmounted_csi_volume_is_released_while_a_pod_waits_for_another_claim
     let waiting = pod(
         r#"{"metadata": {"name": "other", "namespace": "default", "uid": "other"},
         "spec": {"containers": [{"name": "main", "command": ["run"]}],
-            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "unknown"}}]}}"#,
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "unknown"}}]},
+        "status": {"onNodeLoss": {"action": "wait"}}}"#,
     );
     let disk = r#"{"metadata": {"name": "disk"}, "spec": {"csi": {"driver": "d", "volumeHandle": "h"}}}"#;
     let orders = vec![ReleaseOrder {

@@ -4,8 +4,9 @@ use super::facts::node_of;
 use super::repository::{Location, Repository, RepositoryArgs};
 use crate::command_context::CommandContext;
 use bosun_client::{Client, Query};
+use bosun_core::kinds::persistent_volume;
 use bosun_proto::Kind;
-use bosun_proto::core_v1::{Node, Service};
+use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Service};
 use bosun_proto::discovery_v1::EndpointSlice;
 use std::net::IpAddr;
 
@@ -33,8 +34,27 @@ pub(super) async fn warn_of_shared_node(
             ));
         } else if let Some(problem) = unreachable_folder(client, namespace, claim, repository).await {
             context.terminal.warning(&problem);
+        } else if let Some(path) = host_path(client, namespace, &repository.location).await {
+            context.terminal.warning(&format!(
+                "pvc/{claim} and its repository are both on node {node}, unless another machine serves the hostPath {path}"
+            ));
         }
     }
+}
+
+/// The `hostPath` of a repository's claim. A backup finds that folder on the node of the data.
+async fn host_path(client: &Client, namespace: &str, location: &Location) -> Option<String> {
+    let Location::Folder { claim, .. } = location else {
+        return None;
+    };
+    let claim = client
+        .get_as::<PersistentVolumeClaim>(namespace, claim)
+        .await
+        .ok()?;
+    let name = &claim.spec.as_ref()?.volume_name;
+    let volume = client.get_as::<PersistentVolume>("", name).await.ok()?;
+    let folder = persistent_volume::source(&volume)?.host_path.as_ref()?;
+    Some(folder.path.clone())
 }
 
 /// Why no pod can mount both a claim and the claim of its repository.

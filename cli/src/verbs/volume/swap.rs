@@ -427,7 +427,7 @@ impl<'a> Swap<'a> {
     pub(super) fn tell_old_claim(&self, before: &PersistentVolumeClaim, incoming: &PersistentVolumeClaim) {
         if persistent_volume_claim::is_bound(before) {
             self.context.terminal.note(&format!(
-                "The old data is kept until you run: bosun delete pvc {} -n {}",
+                "The old volume is kept until you run: bosun delete pvc {} -n {}",
                 maintenance::old_claim_name(self.name, incoming),
                 self.context.namespace()
             ));

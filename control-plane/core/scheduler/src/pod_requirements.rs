@@ -6,7 +6,7 @@ use bosun_core::admission::pod_security;
 use bosun_core::kinds::{loaded_image, node, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
-use bosun_core::volumes::{PodVolumes, TakenBytes};
+use bosun_core::volumes::{PodVolumes, TakenStorage};
 use bosun_proto::apps_v1::DaemonSet;
 use bosun_proto::core_v1::{Node, NodeAffinity, Pod, Toleration};
 use bosun_proto::pod_runtime::{ImageNeed, from_image};
@@ -60,7 +60,7 @@ impl<'a> PodRequirements<'a> {
         snapshot: &Snapshot,
         pod: &'a Pod,
         kept_away_by: Vec<usize>,
-        taken: &TakenBytes,
+        taken: &TakenStorage,
     ) -> Self {
         let spec = pod::spec(pod);
         let priority = Priority::of(snapshot, spec);

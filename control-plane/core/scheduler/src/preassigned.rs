@@ -9,7 +9,7 @@ use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
 use bosun_core::kinds::{node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::{TakenBytes, holders};
+use bosun_core::volumes::{TakenStorage, holders};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
@@ -26,7 +26,7 @@ use super::{filters, pod_plans};
 pub(crate) fn admit(
     snapshot: &Snapshot,
     node_info: &mut NodeInfo<'_>,
-    storage: &mut TakenBytes,
+    storage: &mut TakenStorage,
     pod: &Arc<Pod>,
     now: Time,
 ) -> Result<Plan, String> {

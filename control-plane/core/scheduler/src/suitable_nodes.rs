@@ -3,7 +3,7 @@
 use bosun_core::kinds::{persistent_volume_claim, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
-use bosun_core::volumes::TakenBytes;
+use bosun_core::volumes::TakenStorage;
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 
 use super::filters;
@@ -15,7 +15,7 @@ const ANSWERS_MAX: usize = 256;
 /// Says for pods of one snapshot whether any node suits them.
 pub struct SuitableNodes<'a> {
     snapshot: &'a Snapshot,
-    taken: TakenBytes,
+    taken: TakenStorage,
     answers: Vec<(PodRequirements<'a>, bool)>,
 }
 
@@ -24,7 +24,7 @@ impl<'a> SuitableNodes<'a> {
     pub fn new(snapshot: &'a Snapshot) -> Self {
         Self {
             snapshot,
-            taken: TakenBytes::default(),
+            taken: TakenStorage::default(),
             answers: Vec::new(),
         }
     }

@@ -12,7 +12,7 @@ use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};
 use crate::volumes::provisioning::SELECTED_NODE;
-use crate::volumes::{PodVolumes, TakenBytes, holders};
+use crate::volumes::{PodVolumes, TakenStorage, holders};
 
 /// Admits the binding of a pod. The preconditions (the pod has no node yet, the node accepts pods and has room) are
 /// checked when the write is applied.
@@ -54,7 +54,7 @@ pub fn bind(
     if !is_isolating && need == ImageNeed::Isolation {
         return Err(Refusal::Forbidden(key.clone(), NEEDS_ISOLATION.into()));
     }
-    let volumes = PodVolumes::of(snapshot, stored, &TakenBytes::default());
+    let volumes = PodVolumes::of(snapshot, stored, &TakenStorage::default());
     let on_node_loss =
         stored_node.and_then(|node| node_loss_policy::choose(snapshot, stored, &volumes, node));
     let mut writes = vec![Write::Bind {

@@ -48,12 +48,12 @@ const DISK: &str = "ephemeral-storage";
 /// The bytes of the local volumes and the slots of CSI drivers on each node, with those of pods that are about to get the node. Few pods
 /// need either, so they are counted when the first one does.
 #[derive(Debug, Default)]
-pub struct TakenBytes {
+pub struct TakenStorage {
     bytes: OnceCell<BTreeMap<String, i64>>,
     slots: csi::TakenSlots,
 }
 
-impl TakenBytes {
+impl TakenStorage {
     fn get(&self, snapshot: &Snapshot) -> &BTreeMap<String, i64> {
         self.bytes.get_or_init(|| taken_bytes(snapshot))
     }

@@ -19,7 +19,7 @@ use super::maintenance;
 use super::matching::{gets_volume_with_pod, suitable_volumes, why_unbound};
 use super::origins::Origins;
 use super::provisioning::{external_class, selected_node};
-use super::{TakenBytes, disk_bytes};
+use super::{TakenStorage, disk_bytes};
 use crate::kinds::node::selector_terms::term_matches;
 use crate::kinds::persistent_volume::FILESYSTEM;
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, pod, storage_class};
@@ -79,7 +79,7 @@ enum Supply<'a> {
 
 impl PodVolumes {
     /// The claims of a pod.
-    pub fn of(snapshot: &Snapshot, pod: &Pod, taken: &TakenBytes) -> Self {
+    pub fn of(snapshot: &Snapshot, pod: &Pod, taken: &TakenStorage) -> Self {
         let mut volumes = Self::default();
         for key in pod::claims_named_by(pod) {
             if let Err(problem) = volumes.add(snapshot, pod, &key) {
@@ -212,7 +212,7 @@ impl PodVolumes {
     }
 
     /// Counts the pod's volumes of CSI drivers on this node. Returns whether the volumes of later pods have to be read again.
-    pub fn take_slots(&self, node: &Node, taken: &mut TakenBytes) -> bool {
+    pub fn take_slots(&self, node: &Node, taken: &mut TakenStorage) -> bool {
         let mut has_changed = false;
         if let Some(drivers) = taken.slots.get_mut() {
             for slot in self.slots(&self.supplies(node).unwrap_or_default()) {
@@ -223,7 +223,7 @@ impl PodVolumes {
     }
 
     /// Undoes the latest [`Self::take_slots`], by going back to the slots that this pod has seen.
-    pub fn give_back_slots(&self, node: &Node, taken: &mut TakenBytes) {
+    pub fn give_back_slots(&self, node: &Node, taken: &mut TakenStorage) {
         if let Some(drivers) = taken.slots.get_mut()
             && !self.slots(&self.supplies(node).unwrap_or_default()).is_empty()
         {

@@ -22,7 +22,7 @@ use bosun_core::kinds::{self, pod};
 use bosun_core::plan::Plan;
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::{TakenBytes, ephemeral};
+use bosun_core::volumes::{TakenStorage, ephemeral};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -68,7 +68,7 @@ pub(crate) struct Batch<'a> {
     placed: Vec<Placed<'a>>,
     anti_affinity: AntiAffinity<'a>,
     /// The volumes on each node, with those of these pods.
-    taken_bytes: TakenBytes,
+    taken_storage: TakenStorage,
     /// By the uid of the Job.
     gangs: BTreeMap<&'a str, GangState>,
     /// Pods without a node that reserve room if a later pod overtakes them, in the order of the queue.
@@ -112,7 +112,7 @@ impl<'a> Batch<'a> {
             owners: Owners::default(),
             placed: Vec::new(),
             anti_affinity: AntiAffinity::new(snapshot),
-            taken_bytes: TakenBytes::default(),
+            taken_storage: TakenStorage::default(),
             gangs: BTreeMap::new(),
             blocked: Vec::new(),
             explanations: 0,
@@ -132,7 +132,7 @@ impl<'a> Batch<'a> {
         // Garbage collection handles pods whose node does not exist.
         if let Some(node_index) = node_info::find(&self.node_infos, &pod::spec(pod).node_name) {
             let node_info = &mut self.node_infos[node_index];
-            match preassigned::admit(self.snapshot, node_info, &mut self.taken_bytes, pod, self.now) {
+            match preassigned::admit(self.snapshot, node_info, &mut self.taken_storage, pod, self.now) {
                 Ok(plan) => self.record(asked_by, pod, plan),
                 Err(why) => self.leave_waiting(asked_by, &[pod], &why),
             }
@@ -227,7 +227,7 @@ impl<'a> Batch<'a> {
         let node_info = &self.node_infos[node_index];
         let new_bytes = volumes.new_bytes(node_info.node);
         if new_bytes > 0 {
-            self.taken_bytes.add(self.snapshot, node_info.name(), new_bytes);
+            self.taken_storage.add(self.snapshot, node_info.name(), new_bytes);
         }
         volumes.writes(pod, node_info.node, self.now)
     }
@@ -254,7 +254,7 @@ impl<'a> Batch<'a> {
         {
             return group;
         }
-        let mut requirements = PodRequirements::of(self.snapshot, pod, kept_away_by, &self.taken_bytes);
+        let mut requirements = PodRequirements::of(self.snapshot, pod, kept_away_by, &self.taken_storage);
         if standing != Standing::ORDINARY {
             // The standing must not take the pod past a higher priority of its own namespace.
             requirements.preempts_in = Some(&pod.metadata().namespace);

@@ -51,7 +51,7 @@ impl<'a> Batch<'a> {
         } = assignment;
         self.node_infos[node_index].take(&self.groups[group].requirements);
         let volumes = &self.groups[group].requirements.volumes;
-        if volumes.take_slots(self.node_infos[node_index].node, &mut self.taken_bytes) {
+        if volumes.take_slots(self.node_infos[node_index].node, &mut self.taken_storage) {
             self.latest = None;
         }
         self.placed.push((pod, node_index));
@@ -68,7 +68,7 @@ impl<'a> Batch<'a> {
         {
             self.node_infos[node_index].give_back(&self.groups[group].requirements);
             let volumes = &self.groups[group].requirements.volumes;
-            volumes.give_back_slots(self.node_infos[node_index].node, &mut self.taken_bytes);
+            volumes.give_back_slots(self.node_infos[node_index].node, &mut self.taken_storage);
             self.placed.pop();
             self.count(pod, node_index, -1);
             self.groups[group].forget_findings();

@@ -23,7 +23,7 @@ const OTHER_WAYS: &str =
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "The stopped steps count as failed. Steps with =failed or =finished still run, once the pods before them have ended. \
-                  `bosun retry` continues the run.\n\nExamples:\n  bosun stop pipeline/extract\n  bosun stop job/cleanup-29453820      \
+                  So do the steps after them. `bosun retry` continues the run.\n\nExamples:\n  bosun stop pipeline/extract\n  bosun stop job/cleanup-29453820      \
                   # one step, also a cleanup"
 )]
 pub(crate) struct Args {
@@ -87,7 +87,7 @@ fn jobs_to_stop(mut runs: Vec<PipelineRun>, name: &str, wanted: Option<&str>) ->
             .next()
             .map_or("NAME", |job| job.name.as_str());
         bail!(
-            "the run {} has only steps with =failed or =finished left; `bosun stop job/{left}` stops such a step",
+            "the run {} has only cleanup steps left; `bosun stop job/{left}` stops such a step",
             run.name
         );
     }

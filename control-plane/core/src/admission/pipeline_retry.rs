@@ -237,6 +237,7 @@ impl RunRetry<'_> {
             steps,
             blocked: &self.pipeline.blocked,
             jobs,
+            cleanup: self.pipeline.cleanup_steps(),
             settings: &self.settings,
         }
     }

@@ -9,6 +9,7 @@ mod new_jobs;
 mod run;
 pub mod step_result;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_proto::Resource;
@@ -26,6 +27,7 @@ pub use run::{RUN_VARIABLE, Run, run_of_leftover};
 pub use run::{RunState, StepState};
 
 use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOBS_KEPT};
+use crate::kinds::job::{JobOutcome, Predecessor};
 
 /// The entry format from which all servers know pipelines and triggers. An older leader would start each step by itself.
 pub const PIPELINES_FORMAT: u32 = 6;
@@ -43,6 +45,22 @@ impl Pipeline<'_> {
     /// The name of the first step.
     pub fn name(&self) -> &str {
         &self.steps[0].metadata().name
+    }
+
+    /// The steps that name a step with `=failed` or `=finished`, and all steps after them.
+    pub fn cleanup_steps(&self) -> BTreeSet<&str> {
+        let is_step = |name: &str| self.steps.iter().any(|step| step.metadata().name == name);
+        let mut cleanup: BTreeSet<&str> = BTreeSet::new();
+        for step in &self.steps {
+            let may_follow_failure = |named: &Predecessor| {
+                cleanup.contains(named.job.as_str())
+                    || (named.wanted.is_met_by(JobOutcome::Failed) && is_step(&named.job))
+            };
+            if cron_job::predecessors(step).iter().any(may_follow_failure) {
+                cleanup.insert(step.metadata().name.as_str());
+            }
+        }
+        cleanup
     }
 
     /// The first step with the settings of the whole run: each comes from the earliest step that does not have the default.

@@ -1,6 +1,6 @@
 //! Builds the Jobs of CronJobs, and links those of one run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::meta_v1::ObjectMeta;
@@ -9,7 +9,7 @@ use bosun_proto::{Kind, Object, Resource};
 use crate::field_error::FieldError;
 use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use crate::kinds::job;
-use crate::kinds::job::step::{self, RUN_DEADLINE_ANNOTATION};
+use crate::kinds::job::step::{self, CLEANUP_ANNOTATION, RUN_DEADLINE_ANNOTATION};
 use crate::kinds::{self, controller_reference};
 use crate::state::Snapshot;
 
@@ -23,6 +23,8 @@ pub struct RunLayout<'a> {
     pub blocked: &'a [&'a str],
     /// The name of the Job of each step. A step without one has succeeded, and its Job is deleted.
     pub jobs: BTreeMap<&'a str, String>,
+    /// From [`super::Pipeline::cleanup_steps`].
+    pub cleanup: BTreeSet<&'a str>,
     /// From [`super::Pipeline::with_settings`].
     pub settings: &'a CronJob,
 }
@@ -42,6 +44,11 @@ impl RunLayout<'_> {
             !(has_succeeded && named.wanted.is_met_by(job::JobOutcome::Complete))
         });
         job::set_predecessors(metadata, &predecessors);
+        if self.cleanup.contains(cron_job.metadata().name.as_str()) {
+            metadata
+                .annotations
+                .insert(CLEANUP_ANNOTATION.to_owned(), "true".to_owned());
+        }
         let deadline = self.settings.metadata().annotations.get(RUN_DEADLINE_ANNOTATION);
         if let Some(deadline) = deadline.filter(|_| !step::is_cleanup(metadata)) {
             metadata

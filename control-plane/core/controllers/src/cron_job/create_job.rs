@@ -6,7 +6,7 @@ use bosun_core::cron::{Schedule, Zone};
 use bosun_core::kinds::cron_job::{REPLACED_MESSAGE, REPLACED_REASON, SCHEDULED_ANNOTATION, active_job};
 use bosun_core::kinds::job::retry::INSTANTIATE;
 use bosun_core::kinds::{self, is_controlled_by, job};
-use bosun_core::pipelines::{Membership, RunLayout, job_errors, job_for};
+use bosun_core::pipelines::{Membership, Pipeline, RunLayout, job_errors, job_for};
 use bosun_core::plan::PLAN_OBJECTS_MAX;
 use bosun_core::stamp::derived_uid;
 use bosun_core::state::Write;
@@ -212,6 +212,7 @@ pub(super) fn new_jobs(
         blocked: pipeline
             .map(|pipeline| pipeline.blocked.as_slice())
             .unwrap_or_default(),
+        cleanup: pipeline.map(Pipeline::cleanup_steps).unwrap_or_default(),
         settings: context.settings,
     };
     let mut jobs = Vec::new();

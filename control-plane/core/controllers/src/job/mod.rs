@@ -99,6 +99,7 @@ impl Controller for JobController {
                     .filter_map(|pod| job_of(pod))
                     .collect();
                 keys.dedup();
+                keys.extend(start_after::touched_by_pod(snapshot, old, new));
                 keys.extend(pipeline_step::touched_by_pod(snapshot, old, new));
                 // The pod is a key of its own, so no other pods have to be searched.
                 keys.extend(

@@ -4,20 +4,26 @@
 //! Job is deleted or recreated afterwards. So the transaction that finishes the named Job also writes the result into
 //! a condition of each waiting Job. If there is no Job of that name, or it was deleted before it finished, the next
 //! Job of that name counts. The Jobs of a pipeline's run are created together, so there a missing Job counts as failed.
+//!
+//! A waiting Job neither starts nor fails for an unmet condition while a named Job is unfinished. So a cleanup that waits for its
+//! failure comes after all the work, and learns of each failure in that work.
+
+use std::sync::Arc;
 
 use bosun_core::job_dependencies;
-use bosun_core::kinds::cron_job;
 use bosun_core::kinds::job::{self, AFTER_ANNOTATION, JobOutcome, Predecessor, is_waiting, step};
 use bosun_core::kinds::problem::MISSING_JOB;
+use bosun_core::kinds::{cron_job, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::batch_v1::{CronJob, Job, JobCondition, JobStatus};
+use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object, Resource};
 
 use super::context::JobContext;
 use super::result::JobResult;
-use super::{PODS_PER_PLAN, finishing, pipeline_step, running};
+use super::{PODS_PER_PLAN, finishing, job_of, name_of_job, pipeline_step, running};
 
 /// The reason of a Job whose wait cannot end as it should.
 const NOT_MET: &str = "AfterNotMet";
@@ -139,42 +145,83 @@ fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Resul
     if let Some(cycle) = job_dependencies::cycle(context.snapshot, context.job) {
         return Err(JobResult::failure(NOT_MET, cycle));
     }
-    let run = step::run_of(metadata);
-    let (mut awaited, mut skip) = (Vec::new(), None);
+    let mut awaited = Vec::new();
+    let mut failures = Vec::new();
     for named in &predecessors {
-        let (name, wanted) = (&named.job, named.wanted.words());
-        let other = context.snapshot.find::<Job>(&metadata.namespace, name);
-        match record_end(context, status, name) {
-            Some(end) if end.meets(named) => {}
-            Some(end) => {
-                let why = format!(
-                    "it was to start once job {name} {wanted}, and that {}",
-                    end.words()
-                );
-                // A skip must not hide the failure of a Job that the run does not show.
-                let is_in_run =
-                    other.map_or(end != End::Failed, |other| step::run_of(other.metadata()) == run);
-                if run.is_none() || !is_in_run {
-                    return Err(JobResult::failure(NOT_MET, why));
-                }
-                skip.get_or_insert(why);
-            }
-            None if other.is_some() => awaited.push(format!("job {name} {wanted}")),
-            None if run.is_some() && End::Failed.meets(named) => {}
-            None => {
-                check_may_come(context, name)?;
-                awaited.push(format!("job {name} {wanted} ({MISSING_JOB})"));
-            }
+        match check_predecessor(context, status, named) {
+            Ok(wait) => awaited.extend(wait),
+            Err(failure) => failures.push(failure),
         }
     }
-    // A skip waits for all named Jobs too, because a later failure among them has to reach the steps with `=failed`.
-    if awaited.is_empty() {
-        if let Some(why) = skip {
-            return Err(JobResult::failure(step::SKIPPED, why));
+    // A skip must not hide a failure.
+    if let Some(failure) = failures
+        .into_iter()
+        .min_by_key(|failure| failure.reason == step::SKIPPED)
+    {
+        let open = predecessors
+            .iter()
+            .filter(|named| noted_end(status, &named.job).is_none());
+        let mut work: Vec<String> = open
+            .filter_map(|named| unfinished_work(context, &named.job))
+            .collect();
+        if work.is_empty() {
+            return Err(failure);
         }
+        work.push(format!("and will not run: {}", failure.message));
+        return Ok(work);
+    }
+    if awaited.is_empty() {
         awaited.extend(pipeline_step::await_earlier_steps(context, status));
     }
     Ok(awaited)
+}
+
+/// The wait for one named Job; `None` once its condition is met; as an error, why the condition can never be met.
+fn check_predecessor(
+    context: &JobContext<'_>,
+    status: &mut JobStatus,
+    named: &Predecessor,
+) -> Result<Option<String>, JobResult> {
+    let metadata = context.job.metadata();
+    let run = step::run_of(metadata);
+    let name = &named.job;
+    let wanted = named.wanted.words();
+    let other = context.snapshot.find::<Job>(&metadata.namespace, name);
+    match record_end(context, status, name) {
+        Some(end) if end.meets(named) => Ok(None),
+        Some(end) => {
+            let why = format!(
+                "it was to start once job {name} {wanted}, and that {}",
+                end.words()
+            );
+            // A skip would hide the failure of a Job that the run does not show.
+            let is_in_run = other.map_or(end != End::Failed, |other| step::run_of(other.metadata()) == run);
+            let reason = if run.is_some() && is_in_run {
+                step::SKIPPED
+            } else {
+                NOT_MET
+            };
+            Err(JobResult::failure(reason, why))
+        }
+        None if other.is_some() => Ok(Some(format!("job {name} {wanted}"))),
+        None if run.is_some() && End::Failed.meets(named) => Ok(None),
+        None => {
+            check_may_come(context, name)?;
+            Ok(Some(format!("job {name} {wanted} ({MISSING_JOB})")))
+        }
+    }
+}
+
+/// The wait for a named Job without a recorded end, or for its pods if it was deleted. A Job that does not exist may never come, so it
+/// delays no failure. Reads all pods of the namespace if the Job is missing.
+fn unfinished_work(context: &JobContext<'_>, name: &str) -> Option<String> {
+    let namespace = context.job.metadata().namespace.as_str();
+    if context.snapshot.find::<Job>(namespace, name).is_some() {
+        return Some(format!("job {name} has finished"));
+    }
+    let mut pods = context.snapshot.all::<Pod>(Some(namespace));
+    let has_pods = pods.any(|found| !pod::is_finished(found) && name_of_job(found) == Some(name));
+    has_pods.then(|| format!("the pods of the deleted job {name} have ended"))
 }
 
 /// The end of a named Job. Records it in the status when it is first seen.
@@ -255,6 +302,27 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         keys.extend(pipeline_step::waiting_jobs(snapshot, &change.key.namespace, run));
     }
     keys
+}
+
+/// The Jobs that may wait for a changed pod of a deleted Job.
+pub(super) fn touched_by_pod(
+    snapshot: &Snapshot,
+    old: Option<&Arc<Pod>>,
+    new: Option<&Arc<Pod>>,
+) -> Vec<Key> {
+    let goes_on =
+        |old: &Pod| new.is_some_and(|new| !pod::is_finished(new) && name_of_job(new) == name_of_job(old));
+    let ended = old.filter(|old| !pod::is_finished(old) && !goes_on(old));
+    let Some(deleted) = ended
+        .and_then(|old| job_of(old))
+        .filter(|key| snapshot.get(key).is_none())
+    else {
+        return Vec::new();
+    };
+    snapshot
+        .successors_of::<Job>(&deleted)
+        .map(|job| job.key())
+        .collect()
 }
 
 /// The type of the condition that records the result of a named Job.

@@ -15,6 +15,8 @@ pub const STEPS_ANNOTATION: &str = "bosun.dev/pipeline-steps";
 pub const BLOCKED_ANNOTATION: &str = "bosun.dev/blocked-steps";
 /// Annotation with the value `true`: a person asks to stop this step.
 pub const STOP_ANNOTATION: &str = "bosun.dev/stop";
+/// Annotation with the value `true`: the step was a part of the cleanup when its Job was created. Earlier Jobs may be deleted since.
+pub(crate) const CLEANUP_ANNOTATION: &str = "bosun.dev/cleanup-step";
 /// Annotation of a client's retry: the step that runs again, however it has ended.
 pub const RETRY_FROM_ANNOTATION: &str = "bosun.dev/retry-from";
 /// Annotation of a CronJob, copied to the Jobs of a run: how long the whole run may take.
@@ -80,12 +82,14 @@ pub fn mark_blocked<'a>(metadata: &mut ObjectMeta, steps: impl Iterator<Item = &
     }
 }
 
-/// Whether a Job names a step with `=failed` or `=finished`. Such alarms and cleanups outlast the stop and the deadline of their run.
+/// Whether a Job outlasts the stop and the deadline of its run, as alarms and cleanups do.
 pub fn is_cleanup(metadata: &ObjectMeta) -> bool {
+    // Jobs of 0.4.0 lack the annotation.
     let named = predecessors(metadata).unwrap_or_default();
-    named
-        .iter()
-        .any(|named| named.wanted.is_met_by(JobOutcome::Failed))
+    metadata.annotations.contains_key(CLEANUP_ANNOTATION)
+        || named
+            .iter()
+            .any(|named| named.wanted.is_met_by(JobOutcome::Failed))
 }
 
 /// Takes the copy of a Job out of the run of its original.
@@ -94,6 +98,7 @@ pub fn unmark(metadata: &mut ObjectMeta) {
         for name in [
             STEPS_ANNOTATION,
             BLOCKED_ANNOTATION,
+            CLEANUP_ANNOTATION,
             STOP_ANNOTATION,
             RUN_DEADLINE_ANNOTATION,
         ] {

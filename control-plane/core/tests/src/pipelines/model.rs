@@ -60,8 +60,8 @@ impl Model {
         };
         let is_open = |earlier: usize| self.states[earlier].is_open();
         match () {
-            () if any("succeeded", |state| state == State::Deleted) => State::Failed,
             () if self.links[step].iter().any(|(earlier, _)| is_open(*earlier)) => State::Waiting,
+            () if any("succeeded", |state| state == State::Deleted) => State::Failed,
             () if any("succeeded", State::is_failure) => State::UpstreamFailed,
             () if any("succeeded", |state| state == State::NotNeeded) => State::NotNeeded,
             () if any("failed", |state| !state.is_failure()) => State::NotNeeded,
@@ -71,11 +71,16 @@ impl Model {
     }
 
     pub(super) fn stop(&mut self) {
-        for (state, links) in self.states.iter_mut().zip(&self.links) {
-            if state.is_open() && links.iter().all(|(_, how)| *how == "succeeded") {
-                *state = State::Stopped;
+        for step in 0..self.states.len() {
+            if self.states[step].is_open() && !self.is_cleanup(step) {
+                self.states[step] = State::Stopped;
             }
         }
+    }
+
+    pub(super) fn is_cleanup(&self, step: usize) -> bool {
+        let mut links = self.links[step].iter();
+        links.any(|(earlier, how)| *how != "succeeded" || self.is_cleanup(*earlier))
     }
 
     /// False if the retry is refused.

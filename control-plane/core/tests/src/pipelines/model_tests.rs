@@ -37,6 +37,43 @@ fn runs_follow_the_model() {
     assert_eq!(reached.len(), 8, "some state was never reached: {reached:?}");
 }
 
+/// Each Job is deleted as soon as it ends, and takes its links with it.
+#[test]
+fn plain_jobs_run_after_all_jobs_before_them_and_none_waits_for_ever() {
+    for seed in 0..5 * SEEDS {
+        let mut fixture = Fixture::with_node();
+        let mut random = seed;
+        let model = Model {
+            links: draw_links(&mut random),
+            states: Vec::new(),
+        };
+        for (index, named) in model.links.iter().enumerate() {
+            fixture.apply(&pipelines_tests::plain_job(&format!("s{index}"), &after(named)));
+        }
+        fixture.settle();
+        loop {
+            let pods = open_pods(&fixture);
+            if pods.is_empty() {
+                break;
+            }
+            let mut before = pods.keys().flat_map(|index| model.before(*index));
+            assert_eq!(
+                before.find(|earlier| pods.contains_key(earlier)),
+                None,
+                "seed {seed}: {model:?}"
+            );
+            let drawn = pods.values().nth(draw(&mut random, pods.len())).unwrap();
+            fixture.finish(&drawn.metadata().name, [0, 0, 1][draw(&mut random, 3)]);
+            fixture.settle();
+        }
+        assert_eq!(
+            fixture.snapshot().all::<Job>(None).count(),
+            0,
+            "seed {seed}: {model:?}"
+        );
+    }
+}
+
 struct Trial {
     fixture: Fixture,
     model: Model,
@@ -51,27 +88,50 @@ fn draw(random: &mut u64, count: usize) -> usize {
     usize::try_from(next_random(random) >> 32).unwrap() % count
 }
 
+/// A graph of four to seven steps, for [`Model::links`].
+fn draw_links(random: &mut u64) -> Vec<Vec<(usize, &'static str)>> {
+    let mut links = Vec::new();
+    for index in 0..4 + draw(random, 4) {
+        let mut named = BTreeMap::new();
+        for _ in 0..index.min(1 + draw(random, 3)) {
+            let how = ["succeeded", "succeeded", "failed", "finished"][draw(random, 4)];
+            named.insert(draw(random, index), how);
+        }
+        links.push(Vec::from_iter(named));
+    }
+    links
+}
+
+/// The value of `bosun.dev/after`.
+fn after(named: &[(usize, &str)]) -> String {
+    let entries = named.iter().map(|(earlier, how)| format!("s{earlier}={how}"));
+    entries.collect::<Vec<_>>().join(",")
+}
+
+/// The pods that have not ended, by their step.
+fn open_pods(fixture: &Fixture) -> BTreeMap<usize, Pod> {
+    let open = fixture
+        .pods()
+        .into_iter()
+        .filter(|found| !pod::is_finished(found));
+    open.map(|found| (found.metadata().name[1..2].parse().unwrap(), found))
+        .collect()
+}
+
 impl Trial {
     fn new(seed: u64) -> Self {
-        let (mut fixture, mut random, mut links) = (Fixture::with_node(), seed, Vec::new());
-        for index in 0..4 + draw(&mut random, 4) {
-            let mut named = BTreeMap::new();
-            for _ in 0..index.min(1 + draw(&mut random, 3)) {
-                let how = ["succeeded", "succeeded", "failed", "finished"][draw(&mut random, 4)];
-                named.insert(draw(&mut random, index), how);
-            }
-            let after: Vec<String> = named
-                .iter()
-                .map(|(earlier, how)| format!("s{earlier}={how}"))
-                .collect();
+        let mut fixture = Fixture::with_node();
+        let mut random = seed;
+        let links = draw_links(&mut random);
+        for (index, named) in links.iter().enumerate() {
+            let deadline = "bosun.dev/run-deadline: 30m";
             fixture.apply(&pipelines_tests::step(
                 &format!("s{index}"),
-                &after.join(","),
-                "",
+                &after(named),
+                deadline,
                 "",
                 "",
             ));
-            links.push(Vec::from_iter(named));
         }
         fixture.advance(3_600);
         let log = vec![format!("seed {seed}: {links:?}")];
@@ -145,12 +205,12 @@ impl Trial {
             }
             (5, ..) => self.fixture.change_leader(),
             (6..=8, Some(index), _) => {
-                let name = self.open_pods()[&index].metadata().name.clone();
+                let name = open_pods(&self.fixture)[&index].metadata().name.clone();
                 self.fixture.fail(&name);
                 self.model.states[index] = State::Failed;
             }
             (_, Some(index), _) => {
-                let name = self.open_pods()[&index].metadata().name.clone();
+                let name = open_pods(&self.fixture)[&index].metadata().name.clone();
                 self.fixture.succeed_with(&name, &name);
                 self.results.insert(index, name);
                 self.model.states[index] = State::Complete;
@@ -167,20 +227,9 @@ impl Trial {
         });
     }
 
-    /// The pods that have not ended, by their step.
-    fn open_pods(&self) -> BTreeMap<usize, Pod> {
-        let open = self
-            .fixture
-            .pods()
-            .into_iter()
-            .filter(|found| !pod::is_finished(found));
-        open.map(|found| (found.metadata().name[1..2].parse().unwrap(), found))
-            .collect()
-    }
-
     /// No pod runs beside one of an earlier step, and each has exactly the latest results of the earlier steps.
     fn check_pods(&self) {
-        let pods = self.open_pods();
+        let pods = open_pods(&self.fixture);
         for (index, found) in &pods {
             let before = self.model.before(*index);
             assert!(
@@ -217,6 +266,15 @@ impl Trial {
             other => format!("{other:?}"),
         });
         assert_eq!(got, expected.collect::<Vec<_>>(), "{:#?}", self.log);
+        for listed in &run.steps {
+            let Some(found) = listed.job else { continue };
+            let has_deadline = found
+                .metadata()
+                .annotations
+                .contains_key(step::RUN_DEADLINE_ANNOTATION);
+            let is_cleanup = self.model.is_cleanup(listed.name[1..].parse().unwrap());
+            assert_ne!(has_deadline, is_cleanup, "{}: {:#?}", listed.name, self.log);
+        }
         let newest = run
             .jobs
             .iter()

@@ -15,16 +15,29 @@ const HOUR: i64 = 3_600;
 
 /// An hourly CronJob. The last three arguments go into its annotations, its spec and the spec of its Jobs.
 pub(super) fn step(name: &str, after: &str, annotations: &str, spec: &str, job: &str) -> String {
-    let after = if after.is_empty() {
-        String::new()
-    } else {
-        format!("bosun.dev/after: '{after}'")
-    };
+    let after = after_annotation(after);
     format!(
         "{{apiVersion: batch/v1, kind: CronJob, metadata: {{name: {name}, annotations: {{{annotations}}}}}, spec: {{schedule: '0 * * * *', \
          jobTemplate: {{metadata: {{annotations: {{{after}}}}}, spec: {{backoffLimit: 0, template: {{spec: {{restartPolicy: Never, \
          containers: [{{name: c, image: old}}]}}}}, {job}}}}}, {spec}}}}}"
     )
+}
+
+/// A Job outside of any pipeline, which is deleted as soon as it ends.
+pub(super) fn plain_job(name: &str, after: &str) -> String {
+    let after = after_annotation(after);
+    format!(
+        "{{apiVersion: batch/v1, kind: Job, metadata: {{name: {name}, annotations: {{{after}}}}}, spec: {{backoffLimit: 0, \
+         ttlSecondsAfterFinished: 0, template: {{spec: {{restartPolicy: Never, containers: [{{name: c, image: old}}]}}}}}}}}"
+    )
+}
+
+fn after_annotation(after: &str) -> String {
+    if after.is_empty() {
+        String::new()
+    } else {
+        format!("bosun.dev/after: '{after}'")
+    }
 }
 
 /// Adds the steps a, b and c. The middle one has the settings, which hold for all.
@@ -200,22 +213,24 @@ fn a_run_that_is_cut_short_is_not_complete() {
     delete(&mut fixture, Kind::Job, "a-29453880");
     check(
         &fixture,
+        &["1 Stopped, deleted: b, c", "2 Running, deleted: a; waiting: b, c"],
+    );
+    fixture.stop_ending();
+    check(
+        &fixture,
         &[
             "1 Stopped, deleted: b, c",
             "2 Stopped, failed: b; deleted: a; skipped: c",
         ],
     );
-    assert!(
-        retry(&mut fixture, "b", 2)
-            .unwrap_err()
-            .contains("of a deleted Job still runs")
-    );
-    fixture.stop_ending();
     retry(&mut fixture, "b", 2).unwrap();
     end_steps(&mut fixture, "a b", 2, 0);
     // The skipped Job of the first attempt does not stand in for this one.
     delete(&mut fixture, Kind::Job, "c-29453880-retry-1");
     check(&fixture, &["1 Stopped, deleted: b, c", "2 Stopped, deleted: c"]);
+    let request = retry_from(&fixture.job("b-29453880-retry-1"), "c", "c-29453880-retry-2");
+    let refusal = fixture.try_create(request).unwrap_err().to_string();
+    assert!(refusal.contains("of a deleted Job still runs"), "{refusal}");
 }
 
 #[test]
@@ -476,7 +491,7 @@ fn a_cleanup_waits_for_the_pod_of_a_deleted_step_and_raises_no_alarm() {
     delete(&mut fixture, Kind::Job, "a-29453820");
     check(
         &fixture,
-        &["1 Running, failed: b; deleted: a; waiting: c, rollback, alarm"],
+        &["1 Running, deleted: a; waiting: b, c, rollback, alarm"],
     );
     fixture.stop_ending();
     end_steps(&mut fixture, "c", 1, 0);
@@ -484,6 +499,36 @@ fn a_cleanup_waits_for_the_pod_of_a_deleted_step_and_raises_no_alarm() {
         &fixture,
         &["1 Stopped, failed: b; deleted: a; skipped: rollback, alarm"],
     );
+}
+
+#[test]
+fn a_plain_cleanup_waits_for_the_pod_of_a_deleted_job_but_not_for_a_job_that_never_came() {
+    let mut fixture = Fixture::with_node();
+    for (name, after) in [
+        ("load", ""),
+        ("check", ""),
+        ("publish", "check, load, typo"),
+        ("undo", "publish=failed"),
+    ] {
+        fixture.apply(&plain_job(name, after));
+    }
+    fixture.settle();
+    let pods = fixture.pods_of(Kind::Job, "check");
+    fixture.fail(&pods[0].metadata().name);
+    fixture.settle();
+    delete(&mut fixture, Kind::Job, "load");
+    assert!(job::is_waiting(&fixture.job("undo")));
+    fixture.stop_ending();
+    assert_eq!(fixture.pods_of(Kind::Job, "undo").len(), 1);
+}
+
+#[test]
+fn a_wait_for_a_job_outside_of_the_pipeline_does_not_turn_later_steps_into_cleanup() {
+    let mut fixture = chain("", "");
+    fixture.apply(&plain_job("setup", ""));
+    fixture.apply(&step("a", "setup=finished", "", "", ""));
+    fixture.advance(HOUR);
+    assert!(!job::step::is_cleanup(fixture.job("b-29453820").metadata()));
 }
 
 #[test]

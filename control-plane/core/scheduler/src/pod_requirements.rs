@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bosun_core::admission::pod_security;
-use bosun_core::kinds::{loaded_image, node, pod};
+use bosun_core::kinds::{loaded_image, node, persistent_volume_claim, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
 use bosun_core::volumes::{PodVolumes, TakenStorage};
 use bosun_proto::apps_v1::DaemonSet;
-use bosun_proto::core_v1::{Node, NodeAffinity, Pod, Toleration};
+use bosun_proto::core_v1::{Node, NodeAffinity, PersistentVolumeClaim, Pod, Toleration};
 use bosun_proto::pod_runtime::{ImageNeed, from_image};
 use bosun_proto::{Kind, Resource};
 
@@ -68,6 +68,10 @@ impl<'a> PodRequirements<'a> {
             spec,
             pod_security::needs_isolation(snapshot, &pod.metadata().namespace),
         );
+        let mut volumes = PodVolumes::of(snapshot, pod, taken);
+        if let Some(problem) = why_claim_is_reserved(snapshot, pod, priority) {
+            volumes.block(problem);
+        }
         Self {
             requests: ResourceAmounts::of_pod(spec),
             host_ports: host_ports(pod)
@@ -90,10 +94,10 @@ impl<'a> PodRequirements<'a> {
             preempts_in: priority
                 .may_preempt_locally(snapshot, &pod.metadata().namespace)
                 .then_some(pod.metadata().namespace.as_str()),
-            may_preempt: spec.preemption_policy.as_deref() != Some("Never"),
+            may_preempt: may_preempt(pod),
             topology_rules: TopologyRules::of(pod),
             kept_away_by,
-            volumes: PodVolumes::of(snapshot, pod, taken),
+            volumes,
         }
     }
 
@@ -105,6 +109,27 @@ impl<'a> PodRequirements<'a> {
             && !self.has_loaded_image
             && self.volumes.is_empty()
     }
+}
+
+fn may_preempt(pod: &Pod) -> bool {
+    pod::spec(pod).preemption_policy.as_deref() != Some("Never")
+}
+
+/// Says which ReadWriteOncePod claim of the pod is kept for a nominated pod that would preempt it.
+fn why_claim_is_reserved(snapshot: &Snapshot, pod: &Pod, priority: Priority) -> Option<String> {
+    pod::claims_named_by(pod).into_iter().find_map(|key| {
+        if !persistent_volume_claim::is_for_one_pod(snapshot.find_key::<PersistentVolumeClaim>(&key)?) {
+            return None;
+        }
+        let next = snapshot.pods_with_claim(&key).find(|other| {
+            pod::nominated_node(other).is_some() && may_preempt(other) && Priority::of(snapshot, pod::spec(other)) > priority
+        })?;
+        Some(format!(
+            "persistentvolumeclaim {:?} is for one pod at a time (ReadWriteOncePod), and is reserved for pod {:?}",
+            key.name,
+            next.metadata().name
+        ))
+    })
 }
 
 /// A port on the node's own addresses.

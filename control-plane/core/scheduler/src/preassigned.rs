@@ -11,12 +11,19 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::{TakenStorage, holders};
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{Node, NodeLossPolicy, Pod, PodCondition};
+use bosun_proto::core_v1::{
+    Container, ContainerState, ContainerStateWaiting, ContainerStatus, Node, NodeLossPolicy, Pod,
+    PodCondition,
+};
 use bosun_proto::scalars::Time;
 
 use super::node_info::NodeInfo;
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use super::{filters, pod_plans};
+
+/// Kubernetes' storage tests look for this phrase in the Event FailedMount, so it is never reworded.
+const CLAIM_IN_USE: &str =
+    "volume uses the ReadWriteOncePod access mode and is already in use by another pod";
 
 /// Accepts the pod on its node, or fails it with the reason. Source: the checks of Kubernetes' kubelet, and its
 /// reasons.
@@ -38,7 +45,10 @@ pub(crate) fn admit(
     let node = node_info.node;
     let name = &node.metadata().name;
     if let Some(problem) = volumes.problem() {
-        return Err(problem.to_owned());
+        return match volumes.handover() {
+            Some(handover) if !handover.users.is_empty() => Ok(wait_for_claim(pod, problem, now)),
+            Some(_) | None => Err(problem.to_owned()),
+        };
     }
     if let Some(why) = volumes.driver_objection(node) {
         return Err(format!(
@@ -65,6 +75,7 @@ pub(crate) fn admit(
     let status = failed.status.get_or_insert_default();
     status.phase = pod::phase::FAILED.into();
     // The pod may have waited, and the reason for that is outdated.
+    status.container_statuses.clear();
     status
         .conditions
         .retain(|condition| condition.r#type != "PodScheduled");
@@ -74,6 +85,34 @@ pub(crate) fn admit(
     plan.warn(&pod.key(), &pod.metadata().uid, &reason, status.message.clone());
     plan.writes = pod_status::transition(snapshot, pod, failed, now);
     Ok(plan)
+}
+
+/// Shows what a kubelet shows while another pod has a ReadWriteOncePod claim. The agent cannot, because it gets only accepted pods.
+fn wait_for_claim(pod: &Pod, problem: &str, now: Time) -> Plan {
+    let mut waiting = pod.clone();
+    waiting.status.get_or_insert_default().container_statuses =
+        pod::spec(pod).containers.iter().map(being_created).collect();
+    let mut plan = pod_plans::unschedulable(&Arc::new(waiting), problem, "", false, now);
+    if !plan.is_empty() {
+        plan.warn(&pod.key(), &pod.metadata().uid, "FailedMount", CLAIM_IN_USE);
+    }
+    plan
+}
+
+fn being_created(container: &Container) -> ContainerStatus {
+    let waiting = ContainerStateWaiting {
+        reason: "ContainerCreating".into(),
+        message: String::new(),
+    };
+    ContainerStatus {
+        name: container.name.clone(),
+        image: container.image.clone(),
+        state: Some(ContainerState {
+            waiting: Some(waiting),
+            ..ContainerState::default()
+        }),
+        ..ContainerStatus::default()
+    }
 }
 
 /// Why the node would end the pod at once. The pod waits then, because its replacement would name the same node.
@@ -154,6 +193,8 @@ fn taken(pod: &Arc<Pod>, on_node_loss: Option<NodeLossPolicy>, now: Time) -> Pla
     };
     let status = taken.status.get_or_insert_default();
     status.on_node_loss = on_node_loss;
+    // From now on the agent reports the containers.
+    status.container_statuses.clear();
     pod::set_condition(status, condition);
     Plan {
         writes: vec![Write::replace(&pod.clone().into(), taken)],

@@ -61,7 +61,7 @@ impl<'a> Victims<'a> {
         }
         let mut remaining = node_info.running_pods().iter().filter(|held| !is_lower(held));
         if !left.leaves_room(node_info.allocatable, &requirements.requests)
-            || remaining.any(|held| wants_a_port_of(&requirements.host_ports, held.pod, node_info.node))
+            || remaining.any(|held| excludes(held.pod, requirements, node_info.node))
             || others.forbid()
         {
             return None;
@@ -82,7 +82,7 @@ impl<'a> Victims<'a> {
             left.add(&held.holds);
             others.restore(held.pod);
             if !left.leaves_room(node_info.allocatable, &requirements.requests)
-                || wants_a_port_of(&requirements.host_ports, held.pod, node_info.node)
+                || excludes(held.pod, requirements, node_info.node)
                 || others.forbid()
             {
                 left.subtract(&held.holds);
@@ -124,6 +124,13 @@ impl Cost {
             started: Reverse(most_important.filter_map(|held| held.started()).min()),
         }
     }
+}
+
+/// Whether a pod on this node has a host port or a ReadWriteOncePod claim that is among the requirements.
+fn excludes(pod: &Pod, requirements: &PodRequirements<'_>, node: &Node) -> bool {
+    let handover = requirements.volumes.handover();
+    wants_a_port_of(&requirements.host_ports, pod, node)
+        || handover.is_some_and(|handover| handover.waits_for(pod))
 }
 
 /// Whether a pod on this node has one of these ports.

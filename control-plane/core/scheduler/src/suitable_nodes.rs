@@ -56,7 +56,7 @@ impl<'a> SuitableNodes<'a> {
                 && self
                     .snapshot
                     .pods_with_claim(&key)
-                    .any(|user| !pod::spec(user).node_name.is_empty())
+                    .any(|user| !pod::spec(user).node_name.is_empty() || pod::nominated_node(user).is_some())
         })
     }
 }

@@ -159,7 +159,7 @@ pub fn of_pod(pod: &Pod) -> Option<Problem> {
             let problem = Problem::new(Severity::Stuck, &waiting.reason, &waiting.message, since);
             Some(with_exit(problem, pod, container))
         }
-        None if status.container_statuses.is_empty() => without_node(pod),
+        None if status.container_statuses.is_empty() || pod::awaits_node_admission(pod) => without_node(pod),
         None => None,
     }
 }

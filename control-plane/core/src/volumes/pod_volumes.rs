@@ -14,6 +14,7 @@ use super::binding::{new_volume, take, with_volume};
 use super::classes::class_of;
 use super::csi::{DriverSlots, Slot};
 use super::ephemeral;
+use super::handover::{Handover, other_user, used_by};
 use super::holders::AllowedNodes;
 use super::maintenance;
 use super::matching::{gets_volume_with_pod, suitable_volumes, why_unbound};
@@ -25,9 +26,6 @@ use crate::kinds::persistent_volume::FILESYSTEM;
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, pod, storage_class};
 use crate::state::{Snapshot, Write};
 
-/// Names the pod that uses a claim for one pod at a time. Each assignment of such a pod changes the claim, so two assignments that were
-/// decided at the same time cannot both succeed.
-const USED_BY: &str = "bosun.dev/used-by";
 /// What a user can do if the node with the data may never come back.
 const WITHOUT_DATA: &str = "To go on without the data, delete the claim and create it again.";
 const WITHOUT_NODE: &str = "To go on without the data, make sure that the machine is off, say so with `bosun declare-off`, and then \
@@ -38,6 +36,8 @@ const WITHOUT_NODE: &str = "To go on without the data, make sure that the machin
 pub struct PodVolumes {
     /// Why no node will do for now.
     problem: Option<String>,
+    /// Set if the end of this handover solves all problems.
+    handover: Option<Handover>,
     bound: Vec<(Arc<PersistentVolumeClaim>, Arc<PersistentVolume>)>,
     open: Vec<OpenClaim>,
     allowed_nodes: AllowedNodes,
@@ -83,7 +83,7 @@ impl PodVolumes {
         let mut volumes = Self::default();
         for key in pod::claims_named_by(pod) {
             if let Err(problem) = volumes.add(snapshot, pod, &key) {
-                volumes.problem = Some(problem);
+                volumes.block(problem);
                 return volumes;
             }
         }
@@ -114,15 +114,17 @@ impl PodVolumes {
                 "persistentvolumeclaim {name:?} asks for a block device, which pods cannot use here"
             ));
         }
-        if persistent_volume_claim::is_for_one_pod(claim)
-            && let Some(other) = other_user(snapshot, pod, key)
+        let user = other_user(snapshot, pod, claim);
+        if let Some(user) = user {
+            let problem = format!(
+                "persistentvolumeclaim {name:?} is for one pod at a time (ReadWriteOncePod), and pod {:?} uses it",
+                user.metadata().name
+            );
+            self.await_handover(problem).users.push(user.clone());
+        } else if let Some(other) = snapshot
+            .pods_with_claim(key)
+            .find(|other| pod::is_ending_unconfirmed(other))
         {
-            return Err(format!(
-                "persistentvolumeclaim {name:?} is for one pod at a time (ReadWriteOncePod), and pod {other:?} uses it"
-            ));
-        }
-        let mut users = snapshot.pods_with_claim(key);
-        if let Some(other) = users.find(|user| pod::is_ending_unconfirmed(user)) {
             return Err(format!(
                 "persistentvolumeclaim {name:?} is used by pod {:?}, which is being deleted and may still run",
                 other.metadata().name
@@ -135,7 +137,12 @@ impl PodVolumes {
                     "persistentvolumeclaim {name:?} is bound to persistentvolume {volume:?}, which does not exist"
                 ));
             };
-            self.allowed_nodes.add(snapshot, pod, claim, volume)?;
+            match self.allowed_nodes.add(snapshot, pod, claim, volume) {
+                Err(problem) if user.is_none() && persistent_volume_claim::is_for_one_pod(claim) => {
+                    self.await_handover(problem).awaits_proof = true;
+                }
+                added => added?,
+            }
             self.bound.push((claim.clone(), volume.clone()));
         } else if gets_volume_with_pod(snapshot, claim) {
             let is_local = |class: &&Arc<StorageClass>| storage_class::is_local(class);
@@ -152,6 +159,29 @@ impl PodVolumes {
             return Err(format!("persistentvolumeclaim {name:?} has no volume: {reason}"));
         }
         Ok(())
+    }
+
+    fn await_handover(&mut self, problem: String) -> &mut Handover {
+        self.problem.get_or_insert(problem);
+        self.handover.get_or_insert_default()
+    }
+
+    /// Keeps the pod off all nodes, for a reason that no preemption removes. Users are told the first problem.
+    pub fn block(&mut self, problem: String) {
+        self.problem.get_or_insert(problem);
+        self.handover = None;
+    }
+
+    /// The handover of the pod's ReadWriteOncePod claims, if its volumes have no other problem.
+    pub fn handover(&self) -> Option<&Handover> {
+        self.handover.as_ref()
+    }
+
+    /// Pretends that the handover is over, to find out whether a preemption would help. Never assign a pod with the result.
+    pub fn assume_handover(&mut self) {
+        if self.handover.take().is_some() {
+            self.problem = None;
+        }
     }
 
     /// Whether the pod has no claims.
@@ -403,22 +433,6 @@ fn is_used(pod: &Pod, claim: &str) -> bool {
             mounts.chain(devices).any(|name| *name == volume.name)
         })
     })
-}
-
-/// Another pod that has a node and has not finished, and names the same claim.
-fn other_user(snapshot: &Snapshot, pod: &Pod, claim: &Key) -> Option<String> {
-    let mut users = snapshot.pods_with_claim(claim);
-    let is_other =
-        |user: &&Arc<Pod>| user.metadata().uid != pod.metadata().uid && !pod::spec(user).node_name.is_empty();
-    users.find(is_other).map(|user| user.metadata().name.clone())
-}
-
-fn used_by(mut claim: PersistentVolumeClaim, pod: &Pod) -> PersistentVolumeClaim {
-    if persistent_volume_claim::is_for_one_pod(&claim) {
-        let uid = pod.metadata().uid.clone();
-        claim.metadata_mut().annotations.insert(USED_BY.into(), uid);
-    }
-    claim
 }
 
 fn is_reached_by(volume: &PersistentVolume, node: &Node) -> bool {

@@ -3,6 +3,7 @@
 pub(crate) mod backfill;
 pub(crate) mod decisions;
 mod gangs;
+mod handover;
 mod holders;
 mod outlook;
 pub(crate) mod placeholders;
@@ -336,7 +337,9 @@ impl<'a> Batch<'a> {
     /// Nominates the pod to the node where the least important pods are preempted for it, or says why it waits.
     fn wait(&mut self, asked_by: usize, group: usize, pod: &'a Arc<Pod>, nominated: Option<usize>) {
         let again_at = preemption::next_preemption_at(pod, self.now);
-        if let Some((node_index, victims)) = self.victims(group, pod, nominated, again_at.is_none()) {
+        let for_claims = self.victims_of_handover(group, nominated, again_at.is_none());
+        let found = for_claims.or_else(|| self.victims(group, pod, nominated, again_at.is_none()));
+        if let Some((node_index, victims)) = found {
             let message = self.why_not(group);
             let plan = self.preempt(pod, node_index, &victims.pods, &message);
             return self.record(asked_by, pod, plan);

@@ -1,6 +1,7 @@
 //! Tests of CSI on the servers. The functions here play a driver's sidecars, and the agents.
 
 mod attachment_tests;
+mod handover_tests;
 mod provisioning_tests;
 mod slot_tests;
 

@@ -1,5 +1,8 @@
 //! The limits of drivers, also for pods that get their nodes in one batch.
 
+use bosun_core::volumes::{PodVolumes, TakenStorage};
+use bosun_proto::core_v1::Node;
+
 use super::*;
 
 const OWN_VOLUME: &str = "ephemeral: {volumeClaimTemplate: {spec: \
@@ -43,6 +46,34 @@ fn a_node_gets_no_more_volumes_than_its_driver_allows() {
     assert_eq!(node_of(&fixture, "c"), "");
     release(&mut fixture, "n1");
     assert_eq!(node_of(&fixture, "c"), "n1");
+}
+
+#[test]
+fn taking_a_slot_matters_to_later_pods_once_and_only_with_a_limit_or_a_single_writer() {
+    for (mode, volumes_max, expected) in [
+        ("ReadWriteOnce", 0, true),
+        ("ReadWriteMany", 2, true),
+        ("ReadWriteMany", 0, false),
+    ] {
+        let mut fixture = cluster();
+        let limited = RegisteredCsiDriver {
+            volumes_max,
+            ..driver("zone", "n1")
+        };
+        register(&mut fixture, "n1", &[limited]);
+        add_claim(&mut fixture, "data", "now", mode);
+        provision(&mut fixture, "data", &NODES);
+        create_pod(&mut fixture, "a", "data", "");
+        let mut taken = TakenStorage::default();
+        let volumes = PodVolumes::of(&fixture.snapshot(), &fixture.get::<Pod>("a"), &taken);
+        let node = fixture.get::<Node>("n1");
+        assert_eq!(
+            volumes.take_slots(&node, &mut taken),
+            expected,
+            "{mode} {volumes_max}"
+        );
+        assert!(!volumes.take_slots(&node, &mut taken));
+    }
 }
 
 #[test]

@@ -1,13 +1,15 @@
 //! Creates the claims of a pod's `ephemeral` volumes. Garbage collection deletes them after the pod. A clone is deleted as soon as the
-//! pod has finished, because the history of a CronJob would otherwise keep several copies of a database.
+//! pod has finished, because the history of a CronJob would otherwise keep several copies of a database. The other claims of a
+//! finished pod are deleted early only if its workload needs their quota.
 //!
 //! A key is a pod.
 
 use bosun_core::admission::deletion::{self, Propagation};
 use bosun_core::kinds::{Rules, controller_reference, metadata, pod};
-use bosun_core::plan::Plan;
+use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_core::volumes::{choose_class, clones, ephemeral};
+use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod, Volume};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
@@ -58,14 +60,7 @@ impl Controller for EphemeralVolumeController {
                 continue;
             };
             match snapshot.find::<PersistentVolumeClaim>(&key.namespace, &named.name) {
-                Some(claim) if is_used_up(claim, pod) => {
-                    plan.writes.extend(deletion::begin(
-                        &claim.clone().into(),
-                        Propagation::Background,
-                        None,
-                        now,
-                    ));
-                }
+                Some(claim) if is_used_up(claim, pod) => plan.writes.extend(delete(claim, now)),
                 None if needs_claims => match new_claim(snapshot, pod, volume, &named.name, now) {
                     Ok(claim) => plan.writes.push(Write::Create(claim)),
                     Err(why) => {
@@ -80,8 +75,46 @@ impl Controller for EphemeralVolumeController {
                 Some(_) | None => {}
             }
         }
+        // A plan that a quota rejects is decided again after a back-off, so pods that finish later are noticed.
+        if snapshot.exceeded_quota(&plan.writes).is_some() {
+            let deletions = free_quota(snapshot, pod, now);
+            if !deletions.is_empty() {
+                plan.writes = deletions;
+            }
+        }
         plan
     }
+}
+
+/// Deletes the claims of the finished pods of this pod's workload. Kubernetes keeps them, so there a Job can wait for ever at a quota.
+fn free_quota(snapshot: &Snapshot, waiting: &Pod, now: Time) -> Vec<Write> {
+    let workload = workload_uid(snapshot, waiting);
+    let claims = snapshot.all::<PersistentVolumeClaim>(Some(&waiting.metadata().namespace));
+    let deletions = claims.filter_map(|claim| {
+        let metadata = claim.metadata();
+        let owner = snapshot.controller::<Pod>(metadata)?;
+        let is_spare = pod::is_finished(owner)
+            && ephemeral::is_named(owner, &metadata.name)
+            && workload_uid(snapshot, owner) == workload
+            && metadata.deletion_timestamp.is_none();
+        if is_spare { delete(claim, now) } else { None }
+    });
+    deletions.take(PLAN_OBJECTS_MAX).collect()
+}
+
+/// The uid of the pod's CronJob, or else of its Job, or else of the pod.
+fn workload_uid<'a>(snapshot: &'a Snapshot, pod: &'a Pod) -> &'a str {
+    let Some(job) = snapshot.controller::<Job>(pod.metadata()) else {
+        return &pod.metadata().uid;
+    };
+    match snapshot.controller::<CronJob>(job.metadata()) {
+        Some(cron_job) => &cron_job.metadata().uid,
+        None => &job.metadata().uid,
+    }
+}
+
+fn delete(claim: &PersistentVolumeClaim, now: Time) -> Option<Write> {
+    deletion::begin(&claim.clone().into(), Propagation::Background, None, now)
 }
 
 fn is_used_up(claim: &PersistentVolumeClaim, pod: &Pod) -> bool {

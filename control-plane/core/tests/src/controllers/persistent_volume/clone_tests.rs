@@ -181,3 +181,29 @@ fn each_pod_of_a_job_or_gang_gets_its_own_volume() {
         }
     }
 }
+
+fn limit_claims(fixture: &mut Fixture, count: usize) {
+    fixture.apply(&format!(
+        "{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q}}, spec: {{hard: {{persistentvolumeclaims: {count}}}}}}}"
+    ));
+}
+
+#[test]
+fn at_a_quota_only_the_finished_pods_of_the_same_job_lose_their_claims() {
+    let mut fixture = cluster();
+    limit_claims(&mut fixture, 3);
+    add_ephemeral(&mut fixture, "other", "");
+    fixture.finish("other", 0);
+    fixture.apply(&format!(
+        "{{apiVersion: batch/v1, kind: Job, metadata: {{name: j}}, spec: {{completions: 3, template: {{spec: {}}}}}}}",
+        pod_spec("")
+    ));
+    for claims in [2, 3, 2] {
+        fixture.advance(30);
+        assert_eq!(fixture.snapshot().count(Kind::PersistentVolumeClaim), claims);
+        let open = fixture.pods().into_iter().find(pod::is_active).unwrap();
+        assert_ne!(pod::spec(&open).node_name, "");
+        fixture.finish(&open.metadata().name, 0);
+    }
+    assert!(has_claim(&fixture, "other-v"));
+}

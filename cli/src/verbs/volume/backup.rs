@@ -152,6 +152,9 @@ async fn data_source(
              dump for a database"
         ),
     };
+    if let Some(obstacle) = &facts.clone_obstacle {
+        bail!("pvc/{name} cannot be cloned, because {obstacle}");
+    }
     let spec = persistent_volume_claim::spec(claim);
     let mut template = json!({"spec": {
         "dataSource": {"kind": "PersistentVolumeClaim", "name": name},

@@ -9,6 +9,7 @@ use bosun_proto::node::NodeUsage;
 use bosun_proto::{Resource, Time};
 use serde::{Deserialize, Serialize};
 
+use super::clones;
 use crate::kinds::{cron_job, persistent_volume, persistent_volume_claim};
 use crate::state::Snapshot;
 
@@ -27,6 +28,8 @@ pub struct ClaimFacts {
     pub node: Option<String>,
     /// Who has created the volume: Bosun's local provisioner, or a CSI driver. Other volumes cannot be cloned.
     pub driver: Option<String>,
+    /// Why a clone would stay Pending now, and what a user can do.
+    pub clone_obstacle: Option<String>,
     /// The disk space that the files take. `None` if no agent has measured it.
     pub used_bytes: Option<u64>,
     /// Of the CronJobs that back the claim up, the one with the latest success.
@@ -55,6 +58,7 @@ impl ClaimFacts {
                 name: metadata.name.clone(),
                 node: node.map(str::to_owned),
                 driver: driver(volume).map(str::to_owned),
+                clone_obstacle: clones::obstacle(snapshot, claim, volume),
                 used_bytes: node.and_then(|node| usages.get(node)?.volume_bytes.get(volume_name).copied()),
                 backup_cron_job: backup.map(|backup| backup.metadata().name.clone()),
                 // An older backup has the data of an earlier claim with this name.

@@ -4,13 +4,13 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::CloneOrder;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::classes::class_of;
 use super::matching::{gets_volume_with_pod, suitable_volumes};
-use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
+use crate::kinds::{node, persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::{Change, Snapshot};
 
 /// The first format of entries whose readers all know clones and `ephemeral` volumes.
@@ -59,6 +59,51 @@ pub fn source<'a>(
         )),
         Some(volume) if has_directory(volume) => Ok(Some(volume)),
         Some(_) | None => Err(unusable("has no data yet; a pod has to use it first")),
+    }
+}
+
+/// Why a clone of this bound claim, in the claim's own class, would stay Pending. Follows "because".
+pub(super) fn obstacle(
+    snapshot: &Snapshot,
+    claim: &PersistentVolumeClaim,
+    volume: &PersistentVolume,
+) -> Option<String> {
+    if snapshot.entry_format() < FORMAT {
+        return Some("some servers are too old; upgrade all of them".into());
+    }
+    let is_local = persistent_volume::is_provisioned(volume);
+    let creates_volumes = if is_local {
+        storage_class::is_local
+    } else {
+        storage_class::is_external
+    };
+    if !class_of(snapshot, claim).is_some_and(|class| creates_volumes(class)) {
+        return Some(
+            "it has no StorageClass that creates such volumes; see `bosun get storageclasses`".into(),
+        );
+    }
+    let mut clone = claim.clone();
+    if is_local {
+        // A local clone may request less than its source.
+        clone.spec.get_or_insert_default().resources = None;
+        clone.status = None;
+    }
+    if let Some(room) = snapshot.quota_room(&clone.into()).filter(|room| room.count == 0) {
+        return Some(format!(
+            "ResourceQuota {:?} has no room for the clone's claim; delete a claim, or raise the quota",
+            room.quota()
+        ));
+    }
+    let name = persistent_volume::only_node(volume)?;
+    match snapshot
+        .find::<Node>("", name)
+        .filter(|node| node::is_ready(node))
+    {
+        Some(node) if node::has_clones_and_ephemeral_volumes(node) => None,
+        Some(_) => Some(format!("the agent of node {name} is too old; upgrade it")),
+        None => Some(format!(
+            "node {name} has its data and is not ready; try again when the node is back"
+        )),
     }
 }
 

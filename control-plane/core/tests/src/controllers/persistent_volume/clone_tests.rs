@@ -1,9 +1,11 @@
 //! Clones, and the claims of `ephemeral` volumes.
 
+use std::collections::BTreeMap;
+
 use bosun_core::admission::volume_report;
 use bosun_core::kinds::{persistent_volume, pod};
 use bosun_core::node_health::NodeHealth;
-use bosun_core::volumes::{self, clones};
+use bosun_core::volumes::{self, ClaimFacts, clones};
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::node::{CloneOrder, VolumeReport};
 use bosun_proto::{Key, Kind, Resource};
@@ -206,4 +208,24 @@ fn at_a_quota_only_the_finished_pods_of_the_same_job_lose_their_claims() {
         fixture.finish(&open.metadata().name, 0);
     }
     assert!(has_claim(&fixture, "other-v"));
+}
+
+#[test]
+fn the_facts_of_a_claim_say_why_its_clone_would_wait() {
+    let obstacle = |fixture: &Fixture| {
+        let facts = ClaimFacts::all(&fixture.snapshot(), None, &BTreeMap::new()).remove(0);
+        facts.clone_obstacle.unwrap_or_default()
+    };
+    let mut fixture = cluster();
+    fixture.apply("{apiVersion: v1, kind: ResourceQuota, metadata: {name: bytes}, spec: {hard: {requests.storage: 1025Mi}}}");
+    add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+    let node = add_pod(&mut fixture, "db", "data");
+    assert_eq!(obstacle(&fixture), "");
+    fixture.set_node_health(&node, NodeHealth::Lost);
+    fixture.settle();
+    assert!(obstacle(&fixture).contains("is not ready"));
+    limit_claims(&mut fixture, 1);
+    assert!(obstacle(&fixture).contains("has no room"));
+    fixture.delete(&Key::new(Kind::StorageClass, "", "local"), None);
+    assert!(obstacle(&fixture).contains("no StorageClass"));
 }

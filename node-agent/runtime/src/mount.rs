@@ -4,10 +4,11 @@ use std::io;
 use std::path::Path;
 
 pub use bosun_launcher::Propagation;
-use rustix::fs::{FileType, Gid, Mode, OFlags, ResolveFlags, chown, open, openat2, stat};
+use rustix::fs::{FileType, Gid, Mode, OFlags, chown, open, stat};
 use rustix::io::Errno;
 
 use crate::error::HostPathError;
+use crate::linux::mounts::find_beneath;
 
 /// A mount in a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,8 +33,7 @@ impl Mount {
             MountSource::Host { .. } | MountSource::Volume { .. } => return false,
         };
         let flags = OFlags::PATH | OFlags::CLOEXEC;
-        let found = open(root, flags, Mode::empty())
-            .and_then(|root| openat2(root, &self.sub_path, flags, Mode::empty(), ResolveFlags::BENEATH));
+        let found = open(root, flags, Mode::empty()).and_then(|root| find_beneath(&root, &self.sub_path));
         matches!(found, Err(Errno::XDEV))
     }
 }

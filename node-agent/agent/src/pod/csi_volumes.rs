@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use bosun_csi::{PodInfo, PodVolume, REGISTRY, VolumeSpec};
+use bosun_csi::{MountState, PodInfo, PodVolume, REGISTRY, VolumeSpec};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::ClaimedVolume;
@@ -49,6 +49,15 @@ pub(crate) fn requests<'a>(pod: &'a Pod, node: &NodeFacts) -> Vec<(&'a str, PodV
         is_mounted(pod, &volume.name).then_some((volume.name.as_str(), wanted))
     });
     requests.collect()
+}
+
+/// Whether a driver has mounted a volume of the pod at this path of the node.
+pub(super) fn is_target(node: &NodeFacts, pod_uid: &str, path: &str) -> bool {
+    let is_at_path =
+        |state: &MountState| matches!(state, MountState::Ready(target) if target == Path::new(path));
+    node.csi_mounts
+        .get(pod_uid)
+        .is_some_and(|states| states.values().any(is_at_path))
 }
 
 fn is_mounted(pod: &Pod, volume: &str) -> bool {

@@ -10,8 +10,8 @@ use super::lifecycle::{Advance, Note, Step};
 use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::files;
 use super::{
-    ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, Role, api_access, enforcement,
-    image_choice, images, sysctls,
+    ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, Role, api_access, csi_volumes,
+    enforcement, image_choice, images, sysctls,
 };
 
 /// The pause before a container that could not be prepared is tried again.
@@ -22,7 +22,7 @@ pub const RETRY_AFTER: TimeDelta = TimeDelta::seconds(2);
 pub enum PathProblem {
     /// The path is missing, or of the wrong type.
     Unavailable(String),
-    /// The `subPath` leads out of the volume.
+    /// The `subPath` leads out of a CSI volume.
     BadSubPath(String),
 }
 
@@ -63,7 +63,7 @@ pub(super) fn start(
     let ready = spec.and_then(|spec| write_files(record, node, advance).map(|()| spec));
     match ready {
         Ok(spec) => {
-            let paths = unchecked_paths(&record.containers[index], &spec);
+            let paths = unchecked_paths(&record.containers[index], &spec, node);
             if !paths.is_empty() {
                 record.containers[index].state = ContainerState::Preparing;
                 advance.steps.push(Step::CheckPaths(spec.id, paths));
@@ -106,12 +106,24 @@ pub(super) fn start(
 
 /// What a container mounts from the node, unless it was checked. That includes exports of NFS servers: a pod can be deleted
 /// while its check waits for such a server, but not while its start does.
-fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec) -> Vec<Mount> {
+///
+/// Only CSI volumes have their `subPath` checked, which lets the container wait, as in Kubernetes. With other volumes a bad `subPath`
+/// fails the start, because Jobs that were written for 0.4.0 rely on that to end.
+fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec, node: &NodeFacts) -> Vec<Mount> {
     if container.progress.paths_checked {
         return Vec::new();
     }
-    let is_on_node = |mount: &&Mount| matches!(&mount.source, MountSource::Host { .. });
-    spec.mounts.iter().filter(is_on_node).cloned().collect()
+    let to_check = |mount: &Mount| match &mount.source {
+        MountSource::Host { path, .. } if csi_volumes::is_target(node, &spec.id.pod_uid, path) => {
+            Some(mount.clone())
+        }
+        MountSource::Host { .. } => Some(Mount {
+            sub_path: String::new(),
+            ..mount.clone()
+        }),
+        MountSource::Volume { .. } => None,
+    };
+    spec.mounts.iter().filter_map(to_check).collect()
 }
 
 impl PodRecord {

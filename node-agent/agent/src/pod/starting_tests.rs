@@ -1,5 +1,10 @@
 //! Starting containers, and what prevents it, as short scripts.
 
+use std::sync::Arc;
+
+use bosun_csi::MountState;
+
+use super::claimed_volumes::VolumeData;
 use super::container_spec::hostname;
 use super::lifecycle::{PathProblem, Step, advance, cannot_start};
 use super::settings::{Entries, SettingsKey, SettingsKind};
@@ -95,6 +100,29 @@ fn a_failed_preparation_is_retried_and_reported_once() {
         assert_eq!(life.told("a"), "waiting ContainerCreating x0");
         assert_eq!((life.step().as_str(), life.requeue_at), ("", Some(second + 2)));
     }
+}
+
+#[test]
+fn only_the_sub_path_of_a_csi_volume_is_checked_before_the_start() {
+    let mounting = r#"{"name": "a", "command": ["run"], "volumeMounts": [
+        {"name": "c", "mountPath": "/c", "subPath": "link"}, {"name": "h", "mountPath": "/h", "subPath": "link"}]}"#;
+    let volumes = r#", "volumes": [
+        {"name": "c", "persistentVolumeClaim": {"claimName": "data"}}, {"name": "h", "hostPath": {"path": "/h"}}]"#;
+    let mut life = life("Never", &[], &[mounting.to_owned()], volumes);
+    life.node
+        .settings
+        .set_claim("n", "data", VolumeData::Csi(Arc::default()));
+    let states = [("c".to_owned(), MountState::Ready("/target".into()))];
+    life.node.csi_mounts.insert("u".into(), states.into());
+    let steps = advance(&mut life.record, &life.node, at(0)).steps;
+    let [Step::CheckPaths(_, mounts)] = &steps[..] else {
+        panic!("{steps:?}");
+    };
+    let checked: Vec<_> = mounts
+        .iter()
+        .map(|mount| (&*mount.path, &*mount.sub_path))
+        .collect();
+    assert_eq!(checked, [("/c", "link"), ("/h", "")]);
 }
 
 #[test]

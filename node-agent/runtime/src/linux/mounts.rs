@@ -66,14 +66,16 @@ fn put(mount: &OpenedMount, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
     mounted.map_err(|error| error.to_string())
 }
 
-/// Opens `path` below the directory `root`. Creates a directory if there is nothing. Symbolic links cannot lead out of
-/// the volume.
+/// Opens `path` below the directory `root`. Fails with EXDEV if a symbolic link leads out of `root`.
+pub(crate) fn find_beneath(root: &OwnedFd, path: &str) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
+    openat2(root, path, flags, Mode::empty(), resolve)
+}
+
+/// Like [`find_beneath`], but creates a directory if there is nothing.
 pub(crate) fn open_beneath(root: &OwnedFd, path: &str) -> Result<OwnedFd, Errno> {
-    let find = |path: &str| {
-        let flags = OFlags::PATH | OFlags::CLOEXEC;
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
-        openat2(root, path, flags, Mode::empty(), resolve)
-    };
+    let find = |path: &str| find_beneath(root, path);
     match find(path) {
         Err(Errno::NOENT) => {}
         found => return found,

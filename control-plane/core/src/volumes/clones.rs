@@ -94,7 +94,7 @@ pub(super) fn obstacle(
             room.quota()
         ));
     }
-    let name = persistent_volume::only_node(volume)?;
+    let name = persistent_volume::only_node(volume).filter(|_| is_local)?;
     match snapshot
         .find::<Node>("", name)
         .filter(|node| node::is_ready(node))

@@ -162,8 +162,19 @@ impl Journal {
     pub(crate) fn begin(&self, session: Option<SessionMark>) -> Result<(), RuntimeError> {
         let mut state = self.state();
         state.session = session;
-        self.rewrite(&mut state)
-            .map_err(|source| file_error(&self.path, source))
+        match self.rewrite(&mut state) {
+            // A node has to start on a full disk, because only its agent can free that disk.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+                ) =>
+            {
+                self.fall_behind(&mut state, &error);
+                Ok(())
+            }
+            rewritten => rewritten.map_err(|source| file_error(&self.path, source)),
+        }
     }
 
     /// A copy of everything that is recorded.
@@ -287,13 +298,7 @@ impl Journal {
             return;
         }
         if let Err(error) = file.write_at(state.length, text.as_bytes()) {
-            let path = self.path.display();
-            tracing::error!(
-                %path,
-                %error,
-                "cannot record containers; retrying. Free some space on the disk of the data directory"
-            );
-            state.broken = true;
+            self.fall_behind(&mut state, &error);
             return;
         }
         state.length += text.len() as u64;
@@ -304,6 +309,16 @@ impl Journal {
             // Retried once it has grown by the same factor again.
             state.rewritten_length = state.length;
         }
+    }
+
+    /// Keeps all further records in memory until [`Journal::catch_up`] succeeds.
+    fn fall_behind(&self, state: &mut State, error: &io::Error) {
+        tracing::error!(
+            path = %self.path.display(),
+            %error,
+            "cannot record containers; retrying. Free some space on the disk of the data directory"
+        );
+        state.broken = true;
     }
 
     fn rewrite(&self, state: &mut State) -> io::Result<()> {

@@ -104,6 +104,20 @@ async fn records_that_did_not_fit_are_written_when_there_is_space_again() {
 }
 
 #[tokio::test]
+async fn a_journal_begins_on_a_full_disk() {
+    let (host, disk) = bosun_host_testing::host(1, wall(0));
+    host.disk.create_directory(Path::new("/data")).unwrap();
+    disk.set_capacity(Some(0));
+    let (journal, _) = open(&host, "boot");
+    journal.begin(None).unwrap();
+    journal.started(&id("p", "c", 0), mark(10));
+    assert!(journal.is_behind());
+    disk.set_capacity(None);
+    assert!(journal.catch_up());
+    assert_eq!(open(&host, "boot").0.content(), journal.content());
+}
+
+#[tokio::test]
 async fn only_the_last_two_runs_are_kept() {
     let host = host();
     let (journal, _) = open(&host, "boot");

@@ -176,9 +176,12 @@ async fn claim(host: &Host, directory: &Path) -> Result<Box<dyn DiskLock>, Runti
     let lock = lock(host, &lock_path).await.map_err(file_error(lock_path))?;
     let pid_path = pid_path(directory);
     let pid = std::process::id().to_string();
-    host.disk
-        .write_atomically(&pid_path, pid.as_bytes())
-        .map_err(file_error(pid_path))?;
+    // A full disk must not prevent the start.
+    if let Err(error) = host.disk.write_atomically(&pid_path, pid.as_bytes()) {
+        tracing::warn!(path = %pid_path.display(), %error, "cannot write the PID of the supervisor");
+        // If there is an old file, its PID may belong to another process by now.
+        drop(host.disk.remove(&pid_path));
+    }
     Ok(lock)
 }
 

@@ -8,7 +8,7 @@ use crate::signals::Stop;
 use crate::version::VERSION;
 use anyhow::{Context as _, Result, anyhow, bail};
 use bosun_client::{Client, Follow, Query, RetryTimeout};
-use bosun_control_plane::{Keys, LocalUsers, Server, TraceSettings, WebhookClient};
+use bosun_control_plane::{Keys, LocalUsers, OnFullDisk, RestartingServer, TraceSettings, WebhookClient};
 use bosun_core::kinds;
 use bosun_host::Host;
 use bosun_node_agent::{AgentError, NetworkMode, ResourceOption, Shutdown};
@@ -51,6 +51,8 @@ pub(crate) struct Settings {
     pub(crate) webhooks: Option<Arc<dyn WebhookClient>>,
     /// Where its traces go, if they go anywhere.
     pub(crate) traces: Option<TraceSettings>,
+    /// Whether the server waits for room on a full disk.
+    pub(crate) on_full_disk: OnFullDisk,
     /// How long containers live when this process dies without a word.
     pub(crate) containers: Lifetime,
     /// What runs them.
@@ -63,7 +65,8 @@ pub(crate) struct Settings {
 
 /// A running embedded cluster.
 pub(crate) struct Embedded {
-    server: Server,
+    server: RestartingServer,
+    address: SocketAddr,
     agent: JoinHandle<Result<(), AgentError>>,
     shutdown: Shutdown,
 }
@@ -90,11 +93,11 @@ impl Embedded {
             traces: settings.traces,
             ..bosun_control_plane::Config::new(directory.join("server"), settings.listen)
         };
-        let server = Server::start(config, host.clone()).await?;
-        wait_for_leader(host, &server).await?;
+        let mut server = RestartingServer::new(config, host.clone(), settings.on_full_disk);
+        let address = start_as_leader(host, &mut server).await?;
         let shutdown = Shutdown::default();
         let agent_directory = directory.join(AGENT_DIRECTORY);
-        let servers = vec![reachable(server.address()).to_string()];
+        let servers = vec![address.to_string()];
         let agent = bosun_node_agent::Config {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
@@ -118,6 +121,7 @@ impl Embedded {
         let agent = bosun_host::spawn(bosun_node_agent::run_supervised(agent, host.clone(), runtime));
         Ok(Self {
             server,
+            address,
             agent,
             shutdown,
         })
@@ -125,58 +129,23 @@ impl Embedded {
 
     /// The address to talk to.
     pub(crate) fn address(&self) -> SocketAddr {
-        reachable(self.server.address())
+        self.address
     }
 
     /// Waits until the node is ready, and says what it lacks if that takes long. A node that was cordoned in an earlier
     /// run is ready, too.
     pub(crate) async fn ready(&mut self, client: &Client, terminal: Terminal) -> Result<()> {
-        let client = client.clone().with_retry_timeout(RetryTimeout(READY_TIMEOUT));
-        let mut nodes = client.follow(Query::new(Kind::Node, "").named(NODE_NAME));
-        if self.is_ready_within(NOTICE_AFTER, &mut nodes).await? {
-            return Ok(());
-        }
-        terminal.note(&format!(
-            "The node is not ready yet: {}. Nothing has failed, so the start goes on.",
-            why_not_ready(&nodes)
-        ));
-        let rest = READY_TIMEOUT.saturating_sub(NOTICE_AFTER);
-        if self.is_ready_within(rest, &mut nodes).await? {
-            return Ok(());
-        }
-        bail!(
-            "the node was not ready within {} s: {}; run with -v to see each step",
-            READY_TIMEOUT.as_secs(),
-            why_not_ready(&nodes)
-        )
-    }
-
-    /// Waits until the node is ready; false if it was not in time.
-    async fn is_ready_within(&mut self, timeout: Duration, nodes: &mut Follow) -> Result<bool> {
-        let ready = async {
-            while !node_in(nodes).is_some_and(|node| kinds::node::is_ready(node)) {
-                nodes.next().await?;
-            }
-            anyhow::Ok(())
-        };
         tokio::select! {
-            ready = tokio::time::timeout(timeout, ready) => match ready {
-                Ok(ready) => ready.map(|()| true).context("the cluster does not answer"),
-                Err(_) => Ok(false),
-            },
-            why = Self::failed_parts(&self.server, &mut self.agent) => Err(why),
+            ready = wait_for_node(client, terminal) => ready,
+            why = self.failed() => Err(why),
         }
     }
 
-    /// Waits until server or agent cannot go on; why.
+    /// Restarts the server whenever that is needed, until server or agent cannot go on. Returns the reason.
     pub(crate) async fn failed(&mut self) -> anyhow::Error {
-        Self::failed_parts(&self.server, &mut self.agent).await
-    }
-
-    async fn failed_parts(server: &Server, agent: &mut JoinHandle<Result<(), AgentError>>) -> anyhow::Error {
         tokio::select! {
-            why = server.failed() => anyhow!("the server cannot go on: {why}"),
-            ended = agent => match ended {
+            why = keep_running(&mut self.server) => why,
+            ended = &mut self.agent => match ended {
                 Ok(Ok(())) => anyhow!("the agent ended"),
                 Ok(Err(error)) => anyhow::Error::from(error).context("the agent cannot go on"),
                 Err(panic) => anyhow!("the agent ended by a defect: {panic}"),
@@ -185,7 +154,7 @@ impl Embedded {
     }
 
     /// Stops the pods, then agent and server.
-    pub(crate) async fn stop(self, limit: ShutdownLimit, stop: &Stop, terminal: Terminal) -> Result<()> {
+    pub(crate) async fn stop(mut self, limit: ShutdownLimit, stop: &Stop, terminal: Terminal) -> Result<()> {
         let ended = if self.agent.is_finished() {
             Ok(())
         } else {
@@ -199,6 +168,68 @@ impl Embedded {
         };
         self.server.stop().await;
         ended
+    }
+}
+
+/// Starts the server, and returns the address to dial when the server leads.
+async fn start_as_leader(host: &Host, server: &mut RestartingServer) -> Result<SocketAddr> {
+    loop {
+        let address = reachable(server.start().await?);
+        tokio::select! {
+            led = wait_for_leader(host, address) => return led.map(|()| address),
+            needed = server.restart_needed() => needed.map_err(server_failure)?,
+        };
+    }
+}
+
+async fn keep_running(server: &mut RestartingServer) -> anyhow::Error {
+    loop {
+        if let Err(why) = server.restart_needed().await {
+            return server_failure(why);
+        }
+        if let Err(error) = server.start().await {
+            return server_failure(error);
+        }
+    }
+}
+
+/// The error with which a command ends after its server has failed.
+pub(crate) fn server_failure(why: impl std::fmt::Display) -> anyhow::Error {
+    anyhow!("the server cannot go on: {why}")
+}
+
+async fn wait_for_node(client: &Client, terminal: Terminal) -> Result<()> {
+    let client = client.clone().with_retry_timeout(RetryTimeout(READY_TIMEOUT));
+    let mut nodes = client.follow(Query::new(Kind::Node, "").named(NODE_NAME));
+    if is_ready_within(NOTICE_AFTER, &mut nodes).await? {
+        return Ok(());
+    }
+    terminal.note(&format!(
+        "The node is not ready yet: {}. Nothing has failed, so the start goes on.",
+        why_not_ready(&nodes)
+    ));
+    let rest = READY_TIMEOUT.saturating_sub(NOTICE_AFTER);
+    if is_ready_within(rest, &mut nodes).await? {
+        return Ok(());
+    }
+    bail!(
+        "the node was not ready within {} s: {}; run with -v to see each step",
+        READY_TIMEOUT.as_secs(),
+        why_not_ready(&nodes)
+    )
+}
+
+/// Waits until the node is ready; false if it was not in time.
+async fn is_ready_within(timeout: Duration, nodes: &mut Follow) -> Result<bool> {
+    let ready = async {
+        while !node_in(nodes).is_some_and(|node| kinds::node::is_ready(node)) {
+            nodes.next().await?;
+        }
+        anyhow::Ok(())
+    };
+    match tokio::time::timeout(timeout, ready).await {
+        Ok(ready) => ready.map(|()| true).context("the cluster does not answer"),
+        Err(_) => Ok(false),
     }
 }
 
@@ -219,9 +250,8 @@ fn why_not_ready(nodes: &Follow) -> String {
 }
 
 /// Waits until the server leads, so that the agent is not turned away at first.
-async fn wait_for_leader(host: &Host, server: &Server) -> Result<()> {
-    let address = reachable(server.address()).to_string();
-    let client = Client::new(host, &[address])?.with_retry_timeout(RetryTimeout(READY_TIMEOUT));
+async fn wait_for_leader(host: &Host, address: SocketAddr) -> Result<()> {
+    let client = Client::new(host, &[address.to_string()])?.with_retry_timeout(RetryTimeout(READY_TIMEOUT));
     for timeout in [NOTICE_AFTER, READY_TIMEOUT.saturating_sub(NOTICE_AFTER)] {
         let leads = async {
             while client.server_state().await?.leader_id.is_none() {
@@ -229,11 +259,8 @@ async fn wait_for_leader(host: &Host, server: &Server) -> Result<()> {
             }
             anyhow::Ok(())
         };
-        tokio::select! {
-            led = tokio::time::timeout(timeout, leads) => if let Ok(led) = led {
-                return led;
-            },
-            why = server.failed() => bail!("the server cannot go on: {why}"),
+        if let Ok(led) = tokio::time::timeout(timeout, leads).await {
+            return led;
         }
         let servers = client.servers().await?.servers.len();
         if servers > 1 {

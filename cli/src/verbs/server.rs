@@ -1,7 +1,7 @@
 //! Owns `bosun server`: one server of the control plane.
 
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
-use crate::daemons::embedded::{check_directory, parse_listen};
+use crate::daemons::embedded::{check_directory, parse_listen, server_failure};
 use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
@@ -9,9 +9,11 @@ use crate::host_names::{self, parse_host_name};
 use crate::signals::Stop;
 use crate::verbs::backup::key_file_of;
 use crate::version::VERSION;
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use bosun_client::endpoint;
-use bosun_control_plane::{Config, Keys, RestoreFrom, Retention, Server, TimeoutSettings};
+use bosun_control_plane::{
+    Config, Keys, OnFullDisk, RestartingServer, RestoreFrom, Retention, TimeoutSettings,
+};
 use bosun_core::network::RangeSettings;
 use bosun_proto::network::Ipv4Net;
 use bosun_proto::scalars::Amount;
@@ -141,7 +143,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let archive =
         archive.map(|url| crate::daemons::archive::open(url, &context.environment, &*context.host.disk));
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
-    let mut config = Config {
+    let config = Config {
         version: VERSION.to_owned(),
         host_names: [args.allow_hosts, own_names].concat(),
         name: args.name,
@@ -175,22 +177,24 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     };
     let stop = Stop::listen();
     let host = context.host.clone().with_urgent_threads()?;
-    loop {
-        let server = tokio::select! {
-            server = Server::start(config.clone(), host.clone()) => server?,
-            // It may wait for other servers.
-            () = stop.requested() => return Ok(()),
-        };
-        crate::output::terminal::print_line(&format!("listening on {}", server.address()))?;
-        // The same port when it starts again.
-        config.listen = server.address();
-        tokio::select! {
-            why = server.failed() => return Err(anyhow!("the server cannot go on: {why}")),
-            () = server.restart_requested() => server.stop().await,
-            () = stop.requested() => {
-                server.stop().await;
-                return Ok(());
-            }
+    let mut server = RestartingServer::new(config, host, OnFullDisk::Wait);
+    tokio::select! {
+        failed = serve(&mut server) => failed,
+        () = stop.requested() => {
+            server.stop().await;
+            Ok(())
         }
+    }
+}
+
+/// Returns only if the server cannot go on.
+async fn serve(server: &mut RestartingServer) -> Result<()> {
+    loop {
+        let address = server.start().await?;
+        // Standard output may be a file on the full disk.
+        drop(crate::output::terminal::print_line(&format!(
+            "listening on {address}"
+        )));
+        server.restart_needed().await.map_err(server_failure)?;
     }
 }

@@ -15,6 +15,7 @@ use crate::host_names::{self, parse_host_name};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use anyhow::Result;
+use bosun_control_plane::OnFullDisk;
 use bosun_local_cluster::Layout;
 use bosun_node_agent::ResourceOption;
 use bosun_runtime::RuntimeKind;
@@ -138,6 +139,7 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
         local_users: args.local_users.chosen(),
         webhooks: Some(args.webhooks.client(&context.environment)),
         traces: traces::settings(&context.environment, &*context.host.disk),
+        on_full_disk: OnFullDisk::Wait,
         containers: Lifetime::TheirOwn,
         runtime: args
             .runtime

@@ -1,5 +1,8 @@
 //! A disk that is soon full.
 
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::needs;
@@ -22,10 +25,31 @@ impl SmallDisk {
         Self(path)
     }
 
-    pub(crate) fn grow(&self, mebibytes: u32) {
-        let size = format!("remount,size={mebibytes}m");
-        let grown = Command::new("mount").args(["-o", &size, &self.0]).output();
-        assert!(grown.is_ok_and(|output| output.status.success()));
+    /// Takes all free bytes.
+    pub(crate) fn fill_bytes(&self) {
+        let mut file = File::create(self.ballast().join("bytes")).expect("a free inode");
+        while file.write_all(&[0; 4096]).is_ok() {}
+    }
+
+    /// Takes all free inodes.
+    pub(crate) fn fill_inodes(&self) {
+        let limited = Command::new("mount")
+            .args(["-o", "remount,nr_inodes=500", &self.0])
+            .output();
+        assert!(limited.is_ok_and(|output| output.status.success()));
+        let ballast = self.ballast();
+        assert!((0..500).any(|number| File::create(ballast.join(number.to_string())).is_err()));
+    }
+
+    /// Frees what [`Self::fill_bytes`] and [`Self::fill_inodes`] have taken.
+    pub(crate) fn make_room(&self) {
+        std::fs::remove_dir_all(self.ballast()).expect("only the test uses the ballast");
+    }
+
+    fn ballast(&self) -> PathBuf {
+        let path = PathBuf::from(&self.0).join("ballast");
+        std::fs::create_dir_all(&path).expect("a free inode");
+        path
     }
 }
 

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bosun_control_plane::{Config, Keys, RestoreFrom, Server, StorageLimits, WebhookClient};
+use bosun_control_plane::{
+    Config, Keys, OnFullDisk, RestartReason, RestartingServer, RestoreFrom, StorageLimits, WebhookClient,
+};
 use bosun_core::network::RangeSettings;
 use bosun_host::{Disk, OpenMode, PeerIdentity};
 use bosun_host_testing::SimulatedDisk;
@@ -96,35 +98,27 @@ pub(crate) async fn serve(
         advertise: Some(format!("{}:{PORT}", machine.name)),
         ..Config::new("/data", listen)
     };
-    let reason = match Server::start(config, machine.host()).await {
-        Ok(server) => tokio::select! {
-            biased;
-            reason = server.failed() => reason,
-            () = server.restart_requested() => {
-                machine.call_for(Care::Restart);
-                std::future::pending().await
-            }
-        },
-        Err(error) => error.to_string(),
-    };
-    match remedy(&reason) {
-        // Damage that is due restarts the server, too.
-        Some(Care::Restart) if machine.has_call() => {}
-        Some(care) => machine.call_for(care),
-        None => return Err(format!("{} cannot go on: {reason}", machine.name).into()),
+    let mut server = RestartingServer::new(config, machine.host(), OnFullDisk::Wait);
+    match serve_until_restart(&mut server).await {
+        Ok(()) => machine.call_for(Care::Restart),
+        Err(reason) if reason.contains("was removed from the cluster") => {
+            drop(server);
+            machine.call_for(Care::NewDisk);
+        }
+        Err(reason) => return Err(format!("{} cannot go on: {reason}", machine.name).into()),
     }
     // What an ended process leaves in this one goes with the restart.
     std::future::pending().await
 }
 
-/// What is done about a server that has ended, if it may end at all: that which it says itself.
-fn remedy(reason: &str) -> Option<Care> {
-    if reason.contains("no space left") || reason.contains("no storage space") {
-        Some(Care::Restart)
-    } else if reason.contains("was removed from the cluster") {
-        Some(Care::NewDisk)
-    } else {
-        None
+/// Returns when the server requests a restart, or with the reason why it cannot go on. Nobody helps a server after a full disk.
+async fn serve_until_restart(server: &mut RestartingServer) -> Result<(), String> {
+    loop {
+        server.start().await.map_err(|error| error.to_string())?;
+        match server.restart_needed().await? {
+            RestartReason::Requested => return Ok(()),
+            RestartReason::FullDisk => {}
+        }
     }
 }
 

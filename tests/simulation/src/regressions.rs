@@ -56,6 +56,7 @@ pub(crate) fn all() -> Vec<Regression> {
         ("acknowledged_writes_are_not_lost_in_silence", 1, lost_writes()),
         ("servers_that_are_away_cost_no_work", 1, away(3)),
         ("a_majority_that_is_away_costs_no_work", 2, away(2)),
+        ("servers_return_when_their_disks_have_room", 1, full_disks()),
     ];
     let regressions = all.map(|(name, seed, plan)| Regression {
         name,
@@ -177,6 +178,11 @@ fn lost_writes() -> Plan {
         (4_000, 5_500, Fault::Kill(server(1))),
         (4_000, 4_200, Fault::Damage(server(2), DiskDamage::GoBack)),
     ])
+}
+
+/// Servers exited, and stayed down unless something started them again.
+fn full_disks() -> Plan {
+    plan((1..=3).map(|number| (2_000, 7_000, Fault::FullDisk(server(number), 0))))
 }
 
 /// Agents killed all fenced pods when their leases expired.

@@ -211,6 +211,7 @@ const SERVER: Layers = &[
     &["serving"],
     &["cluster"],
     &["server"],
+    &["restarting_server"],
 ];
 
 fn layer_of(layers: Layers, module: &str) -> Option<usize> {

@@ -27,6 +27,7 @@ use crate::signals::Stop;
 use crate::verbs::run_command::{self, CommandArgs};
 use anyhow::{Context as _, Result};
 use bosun_client::{Client, RetryTimeout};
+use bosun_control_plane::OnFullDisk;
 use bosun_host::Host;
 use bosun_runtime::RuntimeKind;
 use bosun_runtime::supervisor::Lifetime;
@@ -214,6 +215,7 @@ async fn in_directory(
         local_users: args.local_users.chosen(),
         webhooks: None,
         traces: traces::settings(&context.environment, &*context.host.disk),
+        on_full_disk: OnFullDisk::Fail,
         containers: Lifetime::WithAgent,
         runtime: args
             .runtime

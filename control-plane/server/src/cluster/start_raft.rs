@@ -82,9 +82,11 @@ async fn start_raft(
     if next == Stage::Gathering {
         replica.refuse_writes();
     }
-    startup::save_stage(host, directory, &mut identity, next)
-        .await
-        .map_err(ServerError::Cluster)?;
+    if let Err(error) = startup::save_stage(host, directory, &mut identity, next).await {
+        // This process may open the log again.
+        replica.raft().shutdown().await;
+        return Err(ServerError::Cluster(error));
+    }
     Ok(MembershipLoop {
         replica,
         version: config.version.clone(),

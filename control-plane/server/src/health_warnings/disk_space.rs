@@ -36,9 +36,12 @@ impl HealthWarnings {
                 () = sleep(CHECK_INTERVAL) => {}
             }
             let is_due = warned_at.is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL);
-            if is_due && let Some(space) = self.disk_space().await.filter(Space::is_nearly_full) {
+            if is_due
+                && let Some(space) = self.disk_space().await
+                && let Some(shortage) = shortage(space)
+            {
                 warned_at = Some(Instant::now());
-                self.warn(space, objects.clone()).await;
+                self.warn(space, &shortage, objects.clone()).await;
             }
         }
     }
@@ -51,17 +54,16 @@ impl HealthWarnings {
         host.workers.run("disk-space", look).await.ok()?.ok()
     }
 
-    async fn warn(&self, space: Space, objects: ForwardedObjects) {
+    async fn warn(&self, space: Space, shortage: &str, objects: ForwardedObjects) {
         let server = &*self.server;
         let directory = server.data_directory.display();
-        let (free, total) = (space.free >> 20, space.total >> 20);
         let message = format!(
-            "only {free} of {total} MiB are free on the disk with {directory}: free some space, because the server stops when it cannot \
-             write"
+            "{shortage} on the disk with {directory}: free some space, because the server stops when it cannot write"
         );
         tracing::warn!(
             %directory,
-            free_mebibytes = free,
+            free_mebibytes = space.free >> 20,
+            shortage,
             "the disk of this server is nearly full: free some space, because the server stops when it cannot write"
         );
         self.record_warning("DiskNearlyFull", message, objects).await;
@@ -80,6 +82,47 @@ impl HealthWarnings {
         let mut objects = ObjectsClient::new(CallsFor::new(requester, objects));
         if let Err(status) = Box::pin(objects.create(request)).await {
             tracing::debug!(%status, reason, "the warning is only in the log");
+        }
+    }
+}
+
+/// Says what the disk is short of, if of anything.
+fn shortage(space: Space) -> Option<String> {
+    if space.is_nearly_full() {
+        Some(format!(
+            "only {} of {} MiB are free",
+            space.free >> 20,
+            space.total >> 20
+        ))
+    } else if space.free_names < space.names / 10 {
+        Some(format!(
+            "only {} of {} inodes are free",
+            space.free_names, space.names
+        ))
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_short_of_bytes_or_of_inodes() {
+        for (free, free_names, names, expected) in [
+            (50, 10, 100, None),
+            (50, 0, 0, None),
+            (9, 50, 100, Some("only 9 of 100 MiB are free")),
+            (50, 9, 100, Some("only 9 of 100 inodes are free")),
+        ] {
+            let space = Space {
+                total: 100 << 20,
+                free: free << 20,
+                names,
+                free_names,
+            };
+            assert_eq!(shortage(space).as_deref(), expected);
         }
     }
 }

@@ -343,8 +343,7 @@ fn failure(directory: &std::path::Path, error: &io::Error) -> String {
     let directory = directory.display();
     if error.kind() == io::ErrorKind::StorageFull {
         format!(
-            "no space left on the disk that holds {directory}. Nothing that was acknowledged is lost: free some space \
-             and start again"
+            "no space left on the disk that holds {directory}. Nothing that was acknowledged is lost: free some space"
         )
     } else {
         format!(

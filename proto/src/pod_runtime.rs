@@ -1,5 +1,6 @@
 //! Whether a pod runs from its images or as host processes. The scheduler, admission and the agent share this rule, and
-//! docs/use/images.md has it as a table. Only the agent can find out whether its node has a pod's programs.
+//! docs/use/images.md has it as a table. Only the agent can find out whether its node has a pod's programs, and whether an
+//! image has an entrypoint.
 
 use crate::core_v1::{Container, Pod, PodCondition, PodSpec};
 
@@ -20,6 +21,14 @@ pub const HOST_CLASS: &str = "bosun-host";
 
 /// The condition by which the agent of a `mixed` or `builtin` node says whether a pod has got its images.
 pub const FROM_IMAGE: &str = "bosun.dev/FromImage";
+/// A reason of [`FROM_IMAGE`]: the node has the pod's programs.
+pub const HOST_COMMAND: &str = "HostCommand";
+/// A reason of [`FROM_IMAGE`]: one container of the pod has no image.
+pub const NO_IMAGE: &str = "NoImage";
+/// A reason of [`FROM_IMAGE`]: the node has tried to get an image, and could not. The message says why.
+pub const IMAGE_UNAVAILABLE: &str = "ImageUnavailable";
+/// The reason of Events about a pod that names an image and runs as host processes.
+pub const IMAGE_NOT_USED: &str = "ImageNotUsed";
 /// The condition by which a server tells an agent that a pod's namespace has a Pod Security level. It is never stored.
 pub const NEEDS_ISOLATION: &str = "bosun.dev/NeedsIsolation";
 
@@ -102,7 +111,7 @@ impl ImageNeed {
         }
     }
 
-    /// Whether the pod runs from its images on a node with this runtime. `None` if it does so only where the node lacks its program.
+    /// Whether the pod runs from its images on a node with this runtime. `None` if the node's agent decides that.
     pub fn gets_image(self, runtime: NodeRuntime) -> Option<bool> {
         match (runtime, self) {
             (NodeRuntime::Engine, _)

@@ -1,6 +1,8 @@
 //! Finds in a pod's status what keeps it from running, and why it failed.
 
+use crate::output::terminal::Terminal;
 use bosun_core::kinds;
+use bosun_core::kinds::pod::UnusedImage;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
 
 /// Whether a container's present run has begun (and may have ended), so that there is output to read.
@@ -21,6 +23,22 @@ pub(super) fn image_advice(pod: &Pod) -> Option<&str> {
     let advice = &bosun_proto::pod_runtime::condition(pod)?.message;
     let (_, end) = bad_container(pod)?;
     (!advice.is_empty() && !end.message.contains(advice)).then_some(advice)
+}
+
+/// Why a pod runs without its image, unless the agent has put its advice after a failure into the status.
+pub(super) fn unused_image(pod: &Pod) -> Option<UnusedImage> {
+    let has_advice = !bosun_proto::pod_runtime::condition(pod)?.message.is_empty();
+    kinds::pod::unused_image(kinds::pod::spec(pod), kinds::pod::status(pod))
+        .filter(|unused| unused.is_warning || !has_advice)
+}
+
+/// Prints one line on standard error.
+pub(super) fn tell_unused_image(terminal: Terminal, unused: &UnusedImage) {
+    if unused.is_warning {
+        terminal.warning(&unused.message);
+    } else {
+        terminal.note(&format!("note: {}", unused.message));
+    }
 }
 
 fn cause(pod: &Pod) -> Option<String> {

@@ -59,6 +59,44 @@ fn a_failed_host_process_says_why_it_had_no_image() {
 }
 
 #[test]
+fn an_unused_image_gives_one_line_and_one_event_for_all_pods() {
+    let place = TestDirectory::new();
+    let cluster = Cluster::up();
+    for (name, field, class, expected) in [
+        ("command", "command", None, &["Normal 1"][..]),
+        ("offline", "args", None, &["Warning 1"]),
+        ("host", "args", Some("bosun-host"), &[]),
+    ] {
+        let mut manifest = job(name, "");
+        manifest["spec"]["completions"] = json!(3);
+        let spec = &mut manifest["spec"]["template"]["spec"];
+        spec["containers"] = json!([{"name": "main", "image": "app", field: ["true"]}]);
+        spec["runtimeClassName"] = json!(class);
+        let file = place.file("job.json", manifest.to_string());
+        let output = place.bosun(&format!("run --server {} {file}", cluster.address()));
+        assert_eq!(
+            output.stderr.matches("bosun-image").count(),
+            expected.len(),
+            "{output:#?}"
+        );
+        output.succeeded();
+        let events = cluster.get(&format!(
+            "events --field-selector reason=ImageNotUsed,involvedObject.name={name}"
+        ));
+        let events = events["items"].as_array().unwrap().iter();
+        let events: Vec<String> = events
+            .map(|event| format!("{} {}", event["type"].as_str().unwrap(), event["count"]))
+            .collect();
+        assert_eq!(events, expected);
+    }
+    for (runtime, lines) in [("mixed", 1), ("process", 0)] {
+        let output = place.bosun(&format!("run --runtime {runtime} --image app -- echo hello"));
+        assert_eq!(output.stderr.matches("bosun-image").count(), lines, "{output:#?}");
+        assert_eq!(output.succeeded().trim(), "hello");
+    }
+}
+
+#[test]
 fn up_is_mixed_unless_its_directory_has_used_processes() {
     let mut cluster = Cluster::not_started();
     for (options, is_mixed) in [("", true), ("--runtime process", false), ("", false)] {

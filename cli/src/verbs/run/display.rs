@@ -5,9 +5,11 @@ use super::summary;
 use crate::output::line_prefix::Prefixer;
 use crate::output::live_lines::LiveLines;
 use crate::output::terminal::{Colour, Terminal, print_bytes};
+use crate::verbs::pod_problems;
 use anyhow::Result;
 use bosun_proto::Time;
-use std::collections::BTreeMap;
+use bosun_proto::core_v1::Pod;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many status lines are shown at most.
 const BLOCK_LINES_MAX: usize = 12;
@@ -19,6 +21,8 @@ pub(super) struct StatusDisplay {
     prefixer: Prefixer,
     /// The last line printed about each root object, and about each object with a problem.
     said: BTreeMap<String, String>,
+    /// The messages about unused images that were printed.
+    unused_images: BTreeSet<String>,
     block: LiveLines,
 }
 
@@ -28,6 +32,7 @@ impl StatusDisplay {
             terminal,
             prefixer: Prefixer::default(),
             said: BTreeMap::new(),
+            unused_images: BTreeSet::new(),
             block: LiveLines::new(terminal),
         }
     }
@@ -49,6 +54,16 @@ impl StatusDisplay {
     pub(super) fn note(&mut self, line: &str) {
         self.clear();
         self.terminal.note(line);
+    }
+
+    /// Says that a pod runs without its image, if it does. Pods with the same image share one line.
+    pub(super) fn unused_image(&mut self, pod: &Pod) {
+        if let Some(unused) = pod_problems::unused_image(pod)
+            && self.unused_images.insert(unused.message.clone())
+        {
+            self.clear();
+            pod_problems::tell_unused_image(self.terminal, &unused);
+        }
     }
 
     /// Brings the status up to date.

@@ -252,14 +252,17 @@ impl Progress {
 
     /// Whether a pod has ended or is gone, so that its output is complete.
     pub(super) fn is_over(&self, uid: &str) -> bool {
-        let pod = self.objects.get(uid).and_then(Pod::from_object);
-        self.gone.contains(uid) || pod.is_none_or(|pod| kinds::pod::is_finished(pod))
+        self.gone.contains(uid) || self.pod(uid).is_none_or(|pod| kinds::pod::is_finished(pod))
+    }
+
+    /// The pod with this uid, as it was last seen.
+    pub(super) fn pod(&self, uid: &str) -> Option<&Arc<Pod>> {
+        self.objects.get(uid).and_then(Pod::from_object)
     }
 
     /// Whether a pod's output must be told apart by container.
     pub(super) fn has_several_containers(&self, uid: &str) -> bool {
-        let pod = self.objects.get(uid).and_then(Pod::from_object);
-        pod.is_some_and(|pod| {
+        self.pod(uid).is_some_and(|pod| {
             let spec = kinds::pod::spec(pod);
             spec.containers.len() + spec.init_containers.len() > 1
         })

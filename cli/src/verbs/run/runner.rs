@@ -353,6 +353,9 @@ impl<'a> Runner<'a> {
 
     fn take_in(&mut self, change: &Change) {
         for source in self.progress.observe(change) {
+            if let Some(pod) = self.progress.pod(&source.uid) {
+                self.show.unused_image(pod);
+            }
             self.readers.start(source);
         }
         if change.kind == ChangeKind::Deleted && self.progress.forget(&change.object) {

@@ -8,7 +8,7 @@ use crate::output::line_prefix::Prefixer;
 use crate::output::terminal::{Colour, eprint_bytes, print_bytes};
 use crate::signals::Stop;
 use crate::verbs::container_runs::may_be_old_server;
-use crate::verbs::restricted_container;
+use crate::verbs::{pod_problems, restricted_container};
 use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
 use bosun_core::kinds::pod_security::needs_isolation;
@@ -53,6 +53,8 @@ pub(crate) struct Follower<'a> {
     pub(super) node: Option<&'a str>,
     /// The command gets this program's standard streams.
     pub(super) is_interactive: bool,
+    /// The user has named an image, and is told if the command runs without it.
+    pub(super) names_image: bool,
     /// Gets the output in place of standard output.
     pub(super) captured: Option<&'a RefCell<Vec<u8>>>,
 }
@@ -66,6 +68,7 @@ impl<'a> Follower<'a> {
             stop,
             node: None,
             is_interactive: false,
+            names_image: false,
             captured: None,
         }
     }
@@ -238,7 +241,15 @@ impl<'a> Follower<'a> {
         let mut has_gap = false;
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
+        let mut checks_image = self.names_image;
         while let Some(event) = events.next().await? {
+            if let JobEvent::Output(JobOutput { source, .. }) | JobEvent::Exit(ContainerExit { source, .. }) =
+                &event
+                && let Some(source) = source
+                && std::mem::take(&mut checks_image)
+            {
+                self.tell_unused_image(&source.pod).boxed_local().await;
+            }
             match event {
                 JobEvent::Progress(progress) => {
                     if codes.is_empty() {
@@ -270,6 +281,19 @@ impl<'a> Follower<'a> {
             }
         }
         bail!("the output of job/{name} ended without a result")
+    }
+
+    /// Says that a pod runs without its image, if it does.
+    async fn tell_unused_image(self, pod: &str) {
+        // A user who may not read pods can still run commands.
+        let Ok(pod) = self.client.get_as::<Pod>(self.context.namespace(), pod).await else {
+            return;
+        };
+        if let Some(unused) = pod_problems::unused_image(&pod) {
+            pod_problems::tell_unused_image(self.context.terminal, &unused);
+        } else if let Some(advice) = pod_problems::image_advice(&pod) {
+            self.context.terminal.note(&format!("note: {advice}"));
+        }
     }
 
     /// Says why admission refuses the Job's pods, which only Events tell.

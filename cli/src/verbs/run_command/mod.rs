@@ -12,8 +12,8 @@ use crate::signals::Stop;
 use anyhow::{Result, ensure};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;
-use bosun_proto::core_v1::{Namespace, Node};
-use bosun_proto::pod_runtime::{NodeRuntime, TETHER};
+use bosun_proto::core_v1::Node;
+use bosun_proto::pod_runtime::TETHER;
 use bosun_proto::{Kind, Resource as _};
 use clap::Args as ClapArgs;
 pub(super) use follow::Follower;
@@ -104,12 +104,10 @@ pub(super) async fn run(
 ) -> Result<()> {
     let follower = Follower {
         is_interactive: args.stdin,
+        names_image: args.pod.image.is_some(),
         ..Follower::new(context, client, stop)
     };
     let may_drop_input = !args.stdin && !warn_of_input(context);
-    if args.pod.image.is_some() {
-        warn_of_mixed_nodes(context, client).await;
-    }
     let code = if args.each_node {
         on_each_node(follower, args).await?
     } else {
@@ -171,28 +169,6 @@ async fn on_each_node(follower: Follower<'_>, args: &CommandArgs) -> Result<u8> 
         .collect()
         .await;
     Ok(codes.into_iter().max().unwrap_or(0))
-}
-
-/// With `--image`, nobody expects the command to work on the node's files.
-async fn warn_of_mixed_nodes(context: &CommandContext, client: &Client) {
-    // The user may lack the right to read these.
-    let namespace = client.get_as::<Namespace>("", context.namespace()).await;
-    if namespace.is_ok_and(|namespace| kinds::pod_security::needs_isolation(&namespace)) {
-        return;
-    }
-    let nodes = client
-        .list_as::<Node>(Query::new(Kind::Node, ""))
-        .await
-        .unwrap_or_default();
-    if let Some(node) = nodes
-        .iter()
-        .find(|node| kinds::node::runtime(node) == NodeRuntime::Mixed)
-    {
-        context.terminal.warning(&format!(
-            "--image is ignored on node {} if that has the program; a node with --runtime builtin always uses the image",
-            node.metadata().name
-        ));
-    }
 }
 
 async fn on_node(follower: Follower<'_>, args: &CommandArgs, node: &Node) -> Result<u8> {

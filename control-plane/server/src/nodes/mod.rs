@@ -25,6 +25,7 @@ mod service;
 mod session_events;
 mod session_streams;
 mod settings;
+mod unused_images;
 mod wanted_images;
 
 pub(crate) use agent_caller::{AgentCaller, receive};

@@ -12,11 +12,12 @@ use bosun_proto::node::{
     EventReport, NetworkWarning, PodReport, ReleasedVolume, ReportRequest, VolumeReport,
 };
 use bosun_proto::{Key, Kind, Resource, Time};
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use futures::{StreamExt, stream};
 use tonic::Status;
 
 use super::agent_caller::AgentCaller;
+use super::unused_images;
 use crate::refusals::{refusal_of_proposal, status_of};
 use crate::replica::Replica;
 
@@ -44,6 +45,7 @@ pub(super) async fn process(
     let node = request.node_name.as_str();
     // Before this report removes any pod.
     let events = allowed_events(agent_caller, &replica.snapshot(), request.events);
+    let unused = unused_images::notes(&replica.snapshot(), node, &request.pods);
     let pods = request
         .pods
         .into_iter()
@@ -59,6 +61,7 @@ pub(super) async fn process(
     let volumes = volumes.map(|report| process_volume(replica, node, report, &check_session));
     let (unknown, (), _, ()) =
         futures::try_join!(try_join_all(pods), conditions, try_join_all(volumes), async {
+            join_all(unused.iter().map(|note| record_once(replica, node, note))).await;
             events.await;
             warnings.await;
             Ok(())
@@ -260,6 +263,19 @@ async fn record_warning(replica: &Replica, node: &str, warning: NetworkWarning) 
             warning: true,
         };
         record_note(replica, node, &note, replica.now()).await;
+    }
+}
+
+/// Records a note unless its Event exists. A conflict means that the report of another node has created the Event.
+async fn record_once(replica: &Replica, node: &str, note: &Note) {
+    let snapshot = replica.snapshot();
+    if event::is_recorded(&snapshot, note, COMPONENT) {
+        return;
+    }
+    let write = event::record_from_node(&snapshot, note, COMPONENT, node, replica.now());
+    drop(snapshot);
+    if let Err(error) = replica.propose(vec![write]).await {
+        tracing::warn!(%error, about = %note.about, reason = note.reason, "event not recorded");
     }
 }
 

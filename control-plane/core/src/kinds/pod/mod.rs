@@ -12,6 +12,7 @@ mod output;
 mod settings;
 pub mod terms;
 pub(crate) mod totals;
+mod unused_image;
 pub(super) mod validation;
 
 use std::sync::LazyLock;
@@ -31,6 +32,7 @@ pub(crate) use defaults::fill_host_ports;
 pub use obstacle::{STARTING_REASONS, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
 pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access};
+pub use unused_image::{UnusedImage, unused_image};
 pub(crate) use validation::ephemeral::errors as ephemeral_container_errors;
 
 use super::controller_revision::REVISION_LABEL;

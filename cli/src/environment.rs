@@ -32,7 +32,8 @@ pub(crate) struct Environment {
     pub(crate) registry_mirror: Option<String>,
     /// DOCKER_HOST: where the user's Docker listens.
     pub(crate) docker_host: Option<String>,
-    /// config.json in DOCKER_CONFIG, else in HOME/.docker: the logins for registries.
+    /// config.json in DOCKER_CONFIG, else in ~/.docker: the logins for registries. systemd sets no HOME for a unit without
+    /// `User=`, so the home may come from /etc/passwd.
     pub(crate) docker_config: Option<PathBuf>,
     /// BOSUN_INVITATION: lets a person or an agent into a cluster.
     pub(crate) invitation: Option<ParsedInvitation>,
@@ -72,11 +73,11 @@ impl Environment {
         Self {
             aws: with_prefix("AWS_"),
             otel: with_prefix("OTEL_"),
-            ..Self::from(|name| std::env::var(name).ok())
+            ..Self::from(|name| std::env::var(name).ok(), std::env::home_dir())
         }
     }
 
-    fn from(variable: impl Fn(&str) -> Option<String>) -> Self {
+    fn from(variable: impl Fn(&str) -> Option<String>, home_of_user: Option<PathBuf>) -> Self {
         let filled = |name: &str| variable(name).filter(|value| !value.is_empty());
         let data_home = filled("XDG_DATA_HOME").map(PathBuf::from);
         let home = filled("HOME").map(PathBuf::from);
@@ -101,6 +102,7 @@ impl Environment {
             docker_config: filled("DOCKER_CONFIG")
                 .map(PathBuf::from)
                 .or_else(|| in_home(".docker"))
+                .or_else(|| Some(home_of_user?.join(".docker")))
                 .map(|path| path.join("config.json")),
             invitation: filled("BOSUN_INVITATION").map(|text| text.parse()),
             editor: ["KUBE_EDITOR", "VISUAL", "EDITOR"].into_iter().find_map(filled),
@@ -130,7 +132,7 @@ mod tests {
                 .find(|(known, _)| *known == name)
                 .map(|(_, value)| (*value).to_owned())
         };
-        Environment::from(found)
+        Environment::from(found, Some("/passwd".into()))
     }
 
     #[test]
@@ -156,5 +158,16 @@ mod tests {
             with(&[("RUST_LOG", "a"), ("BOSUN_LOG", "b")]).log.as_deref(),
             Some("b")
         );
+    }
+
+    #[test]
+    fn the_logins_of_docker_are_found_without_home() {
+        for (variable, expected) in [
+            ("OTHER", "/passwd/.docker/config.json"),
+            ("HOME", "/set/.docker/config.json"),
+            ("DOCKER_CONFIG", "/set/config.json"),
+        ] {
+            assert_eq!(with(&[(variable, "/set")]).docker_config, Some(expected.into()));
+        }
     }
 }

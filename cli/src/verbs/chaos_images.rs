@@ -53,6 +53,7 @@ pub(super) async fn pull(
         if let Err(ImageError::Pull {
             problem,
             is_on_node: true,
+            ..
         }) = &image
         {
             context

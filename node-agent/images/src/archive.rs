@@ -12,8 +12,9 @@ use tar::EntryType;
 use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::layout::Layout;
-use crate::manifest::{Blob, Contents, DOCUMENT_BYTES_MAX, Descriptor, Document, Machine, NESTING_MAX};
+use crate::manifest::{Blob, Contents, DOCUMENT_BYTES_MAX, Descriptor, Document, NESTING_MAX};
 use crate::name::full_name;
+use crate::platform::Machine;
 use crate::unpack::compression::{CHUNK_BYTES, Compression, decompress};
 use crate::unpack::entries::{Entries, components};
 use crate::unpack::limits::{DiskReserve, Limited, unpacked_bytes_max};
@@ -109,7 +110,16 @@ impl Archive {
 
     /// The image with this full name. If no image has that name, an archive's only image is taken.
     pub(crate) fn image(&self, name: &str) -> Result<ArchivedImage, Failure> {
-        let mut listed = self.list()?;
+        let image = self.choose(self.list()?, name)?;
+        if image.contents.config.platform_mismatch().is_none() {
+            return Ok(image);
+        }
+        // Docker lists only its own platform in manifest.json. index.json has all platforms, even those whose layers were not saved.
+        let for_this_machine = self.list_index().and_then(|listed| self.choose(listed, name));
+        Ok(for_this_machine.unwrap_or(image))
+    }
+
+    fn choose(&self, mut listed: Vec<Listed>, name: &str) -> Result<ArchivedImage, Failure> {
         if listed.len() > 1 {
             listed.retain(|image| image.names().iter().any(|other| other == name));
         }
@@ -145,6 +155,10 @@ impl Archive {
                 .map_err(|error| Failure::other(error).within("manifest.json is not valid"))?;
             return Ok(saved.into_iter().map(Listed::Docker).collect());
         }
+        self.list_index()
+    }
+
+    fn list_index(&self) -> Result<Vec<Listed>, Failure> {
         if let Ok(index) = self.member("index.json")
             && let Document::Index(index) = Document::parse(&index.document)?
         {
@@ -230,7 +244,8 @@ pub(crate) fn open_uncompressed(path: &Path, layout: &Layout) -> io::Result<File
 
 #[cfg(test)]
 mod tests {
-    use bosun_images_testing::{Layer, TestImage, gzip};
+    use bosun_images_testing::{Layer, TestImage, digest, gzip};
+    use serde_json::json;
 
     use super::*;
 
@@ -290,5 +305,26 @@ mod tests {
         };
         assert!(problem(b"FROM debian").starts_with("not a valid tar archive"));
         assert!(problem(&Layer::new().file("bin/sh", 0o755, "").tar()).ends_with("`docker export`"));
+    }
+
+    #[test]
+    fn the_platform_of_the_node_wins_if_it_was_saved() {
+        let native = TestImage::new().layer(Layer::new());
+        let manifest = native.manifest().to_string();
+        let foreign = json!({"architecture": "s390x", "rootfs": {"diff_ids": [digest(b"")]}});
+        let index = json!({"schemaVersion": 2, "manifests": [
+            {"digest": digest(manifest.as_bytes()), "size": 1, "platform": {"os": "linux", "architecture": std::env::consts::ARCH}},
+        ]});
+        let mut files = Layer::new()
+            .file("manifest.json", 0o644, r#"[{"Config": "c", "Layers": ["l"]}]"#)
+            .file("c", 0o644, foreign.to_string())
+            .file("l", 0o644, "")
+            .file("index.json", 0o644, index.to_string());
+        let chosen = |files: &Layer| scan(&files.tar()).unwrap().image("app").unwrap();
+        for blob in [manifest.into_bytes(), native.config(), native.blobs()[0].clone()] {
+            assert_eq!(chosen(&files).contents.config.architecture, "s390x");
+            files = files.file(&format!("blobs/{}", digest(&blob).replace(':', "/")), 0o644, blob);
+        }
+        assert_eq!(chosen(&files).id, Digest::of(&native.config()));
     }
 }

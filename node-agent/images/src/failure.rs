@@ -14,6 +14,8 @@ const MESSAGE_CHARACTERS_MAX: usize = 1000;
 pub(crate) struct Failure {
     pub(crate) cause: Cause,
     pub(crate) message: String,
+    /// The server denies having what was asked for, or the node is offline.
+    pub(crate) is_absent: bool,
 }
 
 /// What might help.
@@ -32,14 +34,18 @@ impl Failure {
     pub(crate) fn new(cause: Cause, message: impl Display) -> Self {
         let message = message.to_string().replace(char::is_control, " ");
         let message = message.chars().take(MESSAGE_CHARACTERS_MAX).collect();
-        Self { cause, message }
+        Self {
+            cause,
+            message,
+            is_absent: false,
+        }
     }
 
     pub(crate) fn other(message: impl Display) -> Self {
         Self::new(Cause::Other, message)
     }
 
-    /// Puts what failed before the reason.
+    /// Puts the step that failed before the reason. Clears `is_absent`, because an image with a missing part still exists.
     pub(crate) fn within(self, context: impl Display) -> Self {
         Self::new(self.cause, format_args!("{context}: {self}"))
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::platform::Machine;
 use crate::registry::Registries;
 
 /// Where a store keeps images, and where it gets them.
@@ -55,6 +56,8 @@ pub struct Credential {
     pub username: String,
     /// The password.
     pub password: String,
+    /// The uid of the Secret that holds the login, if one does. The Secret keeps its access to stored images when the login is renewed.
+    pub secret_uid: Option<String>,
 }
 
 impl fmt::Debug for Credential {
@@ -97,6 +100,16 @@ pub struct ImageConfig {
     pub stop_signal: String,
     /// The paths that `VOLUME` names, sorted.
     pub volumes: Vec<String>,
+    /// Such as `arm64`. Empty for images that 0.4.0 has stored.
+    #[serde(default)]
+    pub architecture: String,
+}
+
+impl ImageConfig {
+    /// A sentence with both platforms, if the image is labelled for a CPU that this machine could only emulate.
+    pub fn platform_mismatch(&self) -> Option<String> {
+        Machine::this().mismatch(&self.architecture)
+    }
 }
 
 /// Why a container does not get its image.
@@ -112,5 +125,8 @@ pub enum ImageError {
         problem: String,
         /// [`PullPolicy::IfMissing`] would have succeeded.
         is_on_node: bool,
+        /// There is no such image to be had: the node lacks it, and is offline, may ask no registry, or each registry denies having
+        /// it. False for a failure that may pass, such as a timeout, a refused connection, 429 or 5xx.
+        is_absent: bool,
     },
 }

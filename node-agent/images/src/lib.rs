@@ -14,6 +14,7 @@ mod local_docker;
 mod manifest;
 mod name;
 mod ownership;
+mod platform;
 mod progress;
 mod registry;
 mod store;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use reqwest::Response;
-use serde::Deserialize;
+use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, timeout};
 
@@ -31,8 +31,12 @@ pub(crate) struct LocalDocker {
 
 /// What Docker says about a name.
 pub(crate) enum Answer {
-    /// With its ID, which changes with the image.
-    Has(Digest),
+    Has {
+        /// Changes with the image.
+        id: Digest,
+        /// Docker has pulled the image from the repository of the name, or pushed it there.
+        is_registry_copy: bool,
+    },
     Lacks,
     /// Also if Docker does not run, or this user may not use it.
     Silent,
@@ -47,11 +51,6 @@ impl LocalDocker {
     }
 
     pub(crate) async fn inspect(&self, name: &ImageName) -> Answer {
-        #[derive(Deserialize)]
-        struct Inspected {
-            #[serde(rename = "Id")]
-            id: Digest,
-        }
         if self
             .timed_out_at
             .lock()
@@ -67,7 +66,11 @@ impl LocalDocker {
                 response => response.ok()?,
             };
             let body = http::document(response).await.ok()?;
-            Some(Answer::Has(serde_json::from_slice::<Inspected>(&body).ok()?.id))
+            let image: Value = serde_json::from_slice(&body).ok()?;
+            Some(Answer::Has {
+                id: image["Id"].as_str()?.to_owned().try_into().ok()?,
+                is_registry_copy: is_registry_copy(&image, name),
+            })
         };
         let Ok(inspected) = timeout(INSPECT_TIMEOUT, ask).await else {
             tracing::warn!(socket = %self.socket.display(), "Docker does not answer, so images that were just built are not found");
@@ -112,5 +115,56 @@ impl LocalDocker {
             .unix_socket(self.socket.clone());
         let request = client.build()?.get(format!("http://localhost/images/{path}"));
         request.send().await.and_then(Response::error_for_status)
+    }
+}
+
+/// Whether the output of `docker image inspect` shows that the repository of `name` has had this image.
+///
+/// With the containerd image store, Docker lists local builds in `RepoDigests` too, with the ID as their digest. Then only `Identity`
+/// tells. Older versions lack that field, so their images count as builds: a stranger's image must never replace a build.
+fn is_registry_copy(image: &Value, name: &ImageName) -> bool {
+    let digests = image["RepoDigests"].as_array().into_iter().flatten();
+    let pulls = image["Identity"]["Pull"].as_array().into_iter().flatten();
+    digests
+        .chain(pulls.map(|pull| &pull["Repository"]))
+        .filter_map(|source| source.as_str()?.parse::<ImageName>().ok())
+        .any(|source| {
+            source.registry == name.registry && source.path == name.path && image["Id"] != source.reference
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_local_build_is_told_from_a_pulled_image() {
+        let id = Digest::of(b"id");
+        let manifest = Digest::of(b"manifest");
+        for (digests, pulls, expected) in [
+            (json!([]), Value::Null, false),
+            (json!([format!("app@{manifest}")]), Value::Null, true),
+            (json!([format!("base@{manifest}")]), Value::Null, false),
+            (
+                json!([format!("a.example/library/app@{manifest}")]),
+                Value::Null,
+                false,
+            ),
+            (json!([format!("app@{id}")]), Value::Null, false),
+            (
+                json!([format!("app@{id}")]),
+                json!([{"Repository": "docker.io/library/app"}]),
+                true,
+            ),
+        ] {
+            let image = json!({"Id": id, "RepoDigests": digests, "Identity": {"Pull": pulls}});
+            assert_eq!(
+                is_registry_copy(&image, &"app:1".parse().unwrap()),
+                expected,
+                "{image}"
+            );
+        }
     }
 }

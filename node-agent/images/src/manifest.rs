@@ -1,12 +1,14 @@
 //! The JSON documents of an image, in the formats of OCI and Docker: index, manifest and configuration.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::digest::{Digest, short_name};
 use crate::failure::Failure;
 use crate::interface::ImageConfig;
+use crate::platform::Platform;
 
 /// The largest index, manifest or configuration.
 pub(crate) const DOCUMENT_BYTES_MAX: usize = 4 << 20;
@@ -41,16 +43,8 @@ pub(crate) struct Descriptor {
     media_type: String,
     pub(crate) digest: Digest,
     pub(crate) size: u64,
-    platform: Option<Platform>,
+    pub(crate) platform: Option<Platform>,
     pub(crate) annotations: Option<BTreeMap<String, String>>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Platform {
-    os: String,
-    architecture: String,
-    variant: String,
 }
 
 impl Document {
@@ -106,70 +100,6 @@ fn is_layer(media_type: &str) -> bool {
     prefixes.iter().any(|prefix| media_type.starts_with(prefix)) && !media_type.ends_with("+encrypted")
 }
 
-/// Which images a processor runs.
-pub(crate) struct Machine {
-    architecture: &'static str,
-    /// In the order of preference.
-    variants: &'static [&'static str],
-}
-
-impl Machine {
-    pub(crate) fn this() -> Self {
-        let (architecture, variants): (_, &[_]) = match std::env::consts::ARCH {
-            // The baseline comes first, so that all nodes run the same image if it has one.
-            "x86_64" => ("amd64", &["", "v1", "v2", "v3"][..=amd64_level()]),
-            "aarch64" => ("arm64", &["", "v8", "v8.0", "8"]),
-            "arm" => ("arm", &["v7", "", "v6", "v5"]),
-            other => (other, &[""]),
-        };
-        Self {
-            architecture,
-            variants,
-        }
-    }
-
-    /// The entry of an index that fits best. An entry without a platform is the last choice.
-    pub(crate) fn choose(&self, index: &[Descriptor]) -> Result<Digest, Failure> {
-        let rank = |entry: &Descriptor| match &entry.platform {
-            None => Some(usize::MAX),
-            Some(platform) if platform.os == "linux" && platform.architecture == self.architecture => self
-                .variants
-                .iter()
-                .position(|variant| *variant == platform.variant),
-            Some(_) => None,
-        };
-        let fitting = index.iter().filter_map(|entry| Some((rank(entry)?, entry)));
-        if let Some((_, best)) = fitting.min_by_key(|(rank, _)| *rank) {
-            return Ok(best.digest.clone());
-        }
-        let offered: BTreeSet<_> = index
-            .iter()
-            .filter_map(|entry| entry.platform.as_ref())
-            // Attestations have this platform.
-            .filter(|platform| platform.os != "unknown")
-            .map(|platform| format!("{}/{}/{}", platform.os, platform.architecture, platform.variant))
-            .collect();
-        let offered: Vec<_> = offered.iter().map(|name| name.trim_end_matches('/')).collect();
-        Err(Failure::other(format!(
-            "the image is not available for this node, which is linux/{}; its platforms are: {}",
-            self.architecture,
-            offered.join(", ")
-        )))
-    }
-}
-
-/// The microarchitecture level of x86-64, up to 3.
-fn amd64_level() -> usize {
-    #[cfg(target_arch = "x86_64")]
-    {
-        use std::arch::is_x86_feature_detected as has;
-        if has!("sse4.2") && has!("popcnt") && has!("cmpxchg16b") {
-            return 2 + usize::from(has!("avx2") && has!("bmi2") && has!("fma") && has!("movbe"));
-        }
-    }
-    1
-}
-
 /// A layer as it is transferred.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Blob {
@@ -198,7 +128,9 @@ pub(crate) struct Contents {
 #[derive(Deserialize)]
 struct ConfigFile {
     os: Option<String>,
-    config: Option<ContainerFields>,
+    architecture: Option<String>,
+    #[serde(alias = "Config")]
+    config: Option<BTreeMap<LowerCaseKey, Value>>,
     rootfs: RootFields,
 }
 
@@ -207,25 +139,59 @@ struct RootFields {
     diff_ids: Option<Vec<Digest>>,
 }
 
+/// Docker and containerd ignore the case of keys, and images built with Nix rely on that. Of two equal keys, the last counts.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "String")]
+struct LowerCaseKey(String);
+
+impl From<String> for LowerCaseKey {
+    fn from(key: String) -> Self {
+        Self(key.to_lowercase())
+    }
+}
+
 /// Docker writes `null` for what is not set.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Deserialize)]
 struct ContainerFields {
-    entrypoint: Option<Vec<String>>,
-    cmd: Option<Vec<String>>,
+    entrypoint: Option<Words>,
+    cmd: Option<Words>,
     env: Option<Vec<String>>,
     user: Option<String>,
+    #[serde(rename = "workingdir")]
     working_dir: Option<String>,
+    #[serde(rename = "stopsignal")]
     stop_signal: Option<String>,
-    volumes: Option<BTreeMap<String, serde_json::Value>>,
+    volumes: Option<BTreeMap<String, Value>>,
+}
+
+/// A command line. Docker takes a string as one word, and does not split it.
+#[derive(Deserialize)]
+#[serde(
+    untagged,
+    expecting = "Entrypoint and Cmd must be strings or lists of strings"
+)]
+enum Words {
+    One(String),
+    List(Vec<String>),
+}
+
+impl Words {
+    fn into_list(self) -> Vec<String> {
+        match self {
+            Self::One(word) => vec![word],
+            Self::List(words) => words,
+        }
+    }
 }
 
 impl Contents {
     /// Joins a configuration with the layers of its manifest. The architecture is not checked: the label may be wrong, or the
     /// node may have an emulator.
     pub(crate) fn new(config: &[u8], blobs: Vec<Blob>) -> Result<Self, Failure> {
-        let file: ConfigFile = serde_json::from_slice(config)
-            .map_err(|error| Failure::other(error).within("the configuration of the image is not valid"))?;
+        let invalid = |error: serde_json::Error| {
+            Failure::other(error).within("the configuration of the image is not valid")
+        };
+        let file: ConfigFile = serde_json::from_slice(config).map_err(invalid)?;
         if let Some(os) = file.os.filter(|os| !os.is_empty() && os != "linux") {
             return Err(Failure::other(format!("the image is for {os}, not for linux")));
         }
@@ -247,15 +213,21 @@ impl Contents {
             let name = short_name(&[parent, &diff_id.to_string()]);
             layers.push(Layer { name, diff_id, blob });
         }
-        let fields = file.config.unwrap_or_default();
+        let entries = file
+            .config
+            .into_iter()
+            .flatten()
+            .map(|(key, value)| (key.0, value));
+        let fields: ContainerFields = serde_json::from_value(entries.collect()).map_err(invalid)?;
         let config = ImageConfig {
-            entrypoint: fields.entrypoint.unwrap_or_default(),
-            cmd: fields.cmd.unwrap_or_default(),
+            entrypoint: fields.entrypoint.map(Words::into_list).unwrap_or_default(),
+            cmd: fields.cmd.map(Words::into_list).unwrap_or_default(),
             env: fields.env.unwrap_or_default(),
             user: fields.user.unwrap_or_default(),
             working_dir: fields.working_dir.unwrap_or_default(),
             stop_signal: fields.stop_signal.unwrap_or_default(),
             volumes: fields.volumes.unwrap_or_default().into_keys().collect(),
+            architecture: file.architecture.unwrap_or_default().to_lowercase(),
         };
         Ok(Self { config, layers })
     }
@@ -268,47 +240,9 @@ impl Contents {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
-
-    fn choose<'a>(machine: &Machine, platforms: &[&'a str]) -> Result<&'a str, String> {
-        let entry = |name: &&str| {
-            let parts: Vec<_> = name.split('/').chain(["", ""]).collect();
-            let platform = (!name.is_empty())
-                .then(|| json!({"os": parts[0], "architecture": parts[1], "variant": parts[2]}));
-            serde_json::from_value(
-                json!({"digest": Digest::of(name.as_bytes()), "size": 1, "platform": platform}),
-            )
-            .unwrap()
-        };
-        let index: Vec<_> = platforms.iter().map(entry).collect();
-        let chosen = machine.choose(&index).map_err(|failure| failure.message)?;
-        Ok(platforms
-            .iter()
-            .find(|name| chosen.check(name.as_bytes()).is_ok())
-            .unwrap())
-    }
-
-    #[test]
-    fn the_variant_counts() {
-        let machine = Machine {
-            architecture: "amd64",
-            variants: &["", "v1", "v2"],
-        };
-        let check = |platforms| choose(&machine, platforms);
-        assert_eq!(
-            check(&["windows/amd64", "", "linux/amd64/v2", "linux/amd64"]),
-            Ok("linux/amd64")
-        );
-        assert_eq!(check(&["linux/amd64/v3", "linux/amd64/v2"]), Ok("linux/amd64/v2"));
-        assert_eq!(check(&["linux/arm64", ""]), Ok(""));
-        let refused = check(&["linux/arm64", "unknown/unknown", "linux/amd64/v3"]).unwrap_err();
-        assert!(
-            refused.ends_with("its platforms are: linux/amd64/v3, linux/arm64"),
-            "{refused}"
-        );
-    }
 
     #[test]
     fn other_documents_are_refused_by_name() {
@@ -356,5 +290,33 @@ mod tests {
         for (diff_ids, blobs) in [(1, 2), (0, 0), (161, 161)] {
             assert!(check(Value::Null, diff_ids, blobs).is_err());
         }
+    }
+
+    #[test]
+    fn a_configuration_is_read_as_docker_reads_it() {
+        let read = |fields: &str| {
+            let file = format!(
+                r#"{{"config": {{{fields}}}, "rootfs": {{"diff_ids": ["{}"]}}}}"#,
+                Digest::of(b"")
+            );
+            let blob = Blob {
+                digest: None,
+                size: 0,
+            };
+            Contents::new(file.as_bytes(), vec![blob]).unwrap().config
+        };
+        for (odd, usual) in [
+            (r#""user": "7""#, r#""User": "7""#),
+            (r#""user": "1", "User": "7""#, r#""User": "7""#),
+            (r#""env": ["A=b"]"#, r#""Env": ["A=b"]"#),
+            (r#""workingDir": "/A""#, r#""WorkingDir": "/A""#),
+            (r#""STOPSIGNAL": "2""#, r#""StopSignal": "2""#),
+            (r#""EntryPoint": "a""#, r#""Entrypoint": ["a"]"#),
+            (r#""Cmd": "a b""#, r#""Cmd": ["a b"]"#),
+        ] {
+            assert_eq!(read(odd), read(usual));
+            assert_ne!(read(odd), ImageConfig::default());
+        }
+        assert_eq!(read(r#""volumes": {"/Data": {}}"#).volumes, ["/Data"]);
     }
 }

@@ -277,6 +277,7 @@ fn one_config_map_is_not_copied_without_end() {
     let entries = Entries {
         data: [("k".to_owned(), "x".repeat(1 << 20).into())].into(),
         binary: BTreeMap::new(),
+        secret_uid: None,
     };
     assert!(node.settings.set(key, Some(entries)));
     for (field, item) in [

@@ -66,6 +66,7 @@ pub fn find_in<'a>(
             found.missing.push(format!("{secret:?}"));
             continue;
         };
+        let secret_uid = entries.and_then(|entries| entries.secret_uid.as_deref());
         for (registry, login) in logins {
             let registry = registry
                 .split_once("://")
@@ -78,7 +79,9 @@ pub fn find_in<'a>(
                 || path
                     .strip_prefix(prefix)
                     .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-            if let (true, true, Some(credential)) = (is_meant(server, host), is_below, login.credential(host))
+            if is_meant(server, host)
+                && is_below
+                && let Some(credential) = login.credential(host, secret_uid)
             {
                 fitting.push((prefix.len(), credential));
             }
@@ -117,7 +120,7 @@ fn is_meant(server: &str, host: &str) -> bool {
 }
 
 impl Login {
-    fn credential(self, server: &str) -> Option<Credential> {
+    fn credential(self, server: &str, secret_uid: Option<&str>) -> Option<Credential> {
         let (username, password) = if self.username.is_empty() {
             let both = String::from_utf8(STANDARD.decode(self.auth.trim()).ok()?).ok()?;
             let (username, password) = both.split_once(':')?;
@@ -129,6 +132,7 @@ impl Login {
             server: server.to_owned(),
             username,
             password,
+            secret_uid: secret_uid.map(str::to_owned),
         })
     }
 }
@@ -149,12 +153,16 @@ mod tests {
         let data = BTreeMap::from([(key.to_owned(), content.to_owned().into())]);
         let entries = Entries {
             data,
+            secret_uid: Some("uid".to_owned()),
             ..Entries::default()
         };
         settings.set(secret, Some(entries));
         let pod = pod(r#"{"metadata": {"namespace": "n", "uid": "u"},
             "spec": {"imagePullSecrets": [{"name": "s"}, {"name": "gone"}], "containers": [{"name": "a"}]}}"#);
         let found = find(&pod, image, &settings);
+        for credential in &found.credentials {
+            assert_eq!(credential.secret_uid.as_deref(), Some("uid"));
+        }
         let users = found.credentials.into_iter();
         let users = users.map(|credential| format!("{}:{}", credential.username, credential.password));
         (users.collect(), found.missing.len())

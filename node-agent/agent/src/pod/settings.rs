@@ -55,6 +55,8 @@ pub struct Entries {
     pub data: BTreeMap<String, Bytes>,
     /// Values for files only.
     pub binary: BTreeMap<String, Bytes>,
+    /// The uid of the object, if it is a Secret.
+    pub secret_uid: Option<String>,
 }
 
 impl Entries {
@@ -114,6 +116,7 @@ impl KnownSettings {
             let entries = Entries {
                 data: data.collect(),
                 binary: map.binary_data,
+                secret_uid: None,
             };
             is_news |= self.set(key(SettingsKind::ConfigMap, map.metadata), Some(entries));
         }
@@ -121,6 +124,7 @@ impl KnownSettings {
             let entries = Entries {
                 data: secret.data,
                 binary: BTreeMap::new(),
+                secret_uid: secret.metadata.as_ref().map(|meta| meta.uid.clone()),
             };
             is_news |= self.set(key(SettingsKind::Secret, secret.metadata), Some(entries));
         }
@@ -132,6 +136,7 @@ impl KnownSettings {
             let entries = Entries {
                 data: tokens.collect(),
                 binary: pod.api_access.map(api_entries).unwrap_or_default(),
+                secret_uid: None,
             };
             is_news |= self.set(tokens_of(&pod.pod_uid), Some(entries));
         }

@@ -11,6 +11,7 @@ use crate::pod::testing::{node, pod};
 fn knowing() -> NodeFacts {
     let mut node = node();
     let source = |data: &[(&str, &str)], binary: &[(&str, &[u8])]| Entries {
+        secret_uid: None,
         data: data
             .iter()
             .map(|(key, value)| ((*key).to_owned(), (*value).to_owned().into()))
@@ -268,6 +269,7 @@ fn one_value_does_not_become_files_without_end() {
     let entries = Entries {
         data: [("k".to_owned(), "x".repeat(1 << 20).into())].into(),
         binary: BTreeMap::new(),
+        secret_uid: None,
     };
     assert!(node.settings.set(key, Some(entries)));
     let problem = |count| {

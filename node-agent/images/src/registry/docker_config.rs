@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -76,7 +76,8 @@ pub(crate) async fn docker_login(path: &Path, server: &str) -> Result<Option<Cre
     };
     let program = format!("docker-credential-{helper}");
     let answer = timeout(HELPER_TIMEOUT, ask_helper(&program, server)).await;
-    match answer.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+    let silence = format!("it has not answered for {} s", HELPER_TIMEOUT.as_secs());
+    match answer.unwrap_or_else(|_| Err(io::Error::other(silence))) {
         Err(error) if in_file.is_none() => Err(Failure::other(format!(
             "the credential helper {program} failed: {error}"
         ))),
@@ -108,7 +109,7 @@ async fn ask_helper(program: &str, server: &str) -> io::Result<Option<Credential
         .arg("get")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::null())
+        .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
     let (mut input, output) = helper
@@ -119,17 +120,30 @@ async fn ask_helper(program: &str, server: &str) -> io::Result<Option<Credential
     // A helper with a single login need not read its input.
     drop(input.write_all(key(server).as_bytes()).await);
     drop(input);
-    let mut answer = String::new();
-    output
-        .take(HELPER_OUTPUT_BYTES_MAX)
-        .read_to_string(&mut answer)
-        .await?;
+    let answer = read_text(output).await?;
     let status = helper.wait().await;
     match serde_json::from_str::<StoredLogin>(&answer) {
         Ok(login) => Ok(login.credential(server)),
         Err(_) if answer.contains("credentials not found") => Ok(None),
-        Err(_) => Err(io::Error::other(format!("it gave no login ({})", status?))),
+        Err(_) => {
+            let status = status?;
+            let mut explanation = read_text(helper.stderr.take().expect("it is a pipe")).await?;
+            // Helpers also explain failures on standard output. Output that might be a login is never shown.
+            if !status.success() && !answer.contains('{') {
+                explanation.insert_str(0, &answer);
+            }
+            let message = format!("it gave no login ({status}): {explanation:.300}");
+            Err(io::Error::other(message.trim_end_matches([':', ' ', '\n'])))
+        }
     }
+}
+
+async fn read_text(pipe: impl AsyncRead + Unpin) -> io::Result<String> {
+    let mut text = String::new();
+    pipe.take(HELPER_OUTPUT_BYTES_MAX)
+        .read_to_string(&mut text)
+        .await?;
+    Ok(text)
 }
 
 impl StoredLogin {
@@ -147,6 +161,7 @@ impl StoredLogin {
             server: server.to_owned(),
             username,
             password,
+            secret_uid: None,
         })
     }
 }

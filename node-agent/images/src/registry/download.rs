@@ -12,8 +12,8 @@ use crate::failure::Failure;
 const RESUMES_MAX: u32 = 10;
 
 /// A download in progress.
-pub(crate) struct Download<'a, 'r> {
-    repository: &'a mut Repository<'r>,
+pub(crate) struct Download<'a> {
+    repository: Repository<'a>,
     resource: String,
     size: u64,
     response: Response,
@@ -25,9 +25,9 @@ pub(crate) struct Download<'a, 'r> {
     resumes: u32,
 }
 
-impl<'a, 'r> Download<'a, 'r> {
+impl<'a> Download<'a> {
     pub(crate) async fn start(
-        repository: &'a mut Repository<'r>,
+        mut repository: Repository<'a>,
         digest: Digest,
         size: u64,
     ) -> Result<Self, Failure> {
@@ -48,7 +48,7 @@ impl<'a, 'r> Download<'a, 'r> {
         })
     }
 
-    /// `None` at the end.
+    /// `None` at the end, and after it.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
             match http::chunk(&mut self.response).await {

@@ -10,12 +10,14 @@ use super::http::{Clients, document, header, retry_after};
 use crate::digest::Digest;
 use crate::failure::{Cause, Failure};
 use crate::interface::Credential;
-use crate::manifest::{Blob, Contents, Document, MEDIA_TYPES, Machine, NESTING_MAX};
+use crate::manifest::{Blob, Contents, Document, MEDIA_TYPES, NESTING_MAX};
 use crate::name::ImageName;
+use crate::platform::Machine;
 
 const REDIRECTS_MAX: usize = 10;
 
-/// The repository of an image.
+/// The repository of an image. A clone starts with the same token, and renews it by itself.
+#[derive(Clone)]
 pub(crate) struct Repository<'a> {
     clients: &'a Clients,
     registries: &'a Registries,
@@ -76,10 +78,14 @@ impl<'a> Repository<'a> {
                 Document::Index(index) => {
                     bytes = self
                         .verified("manifests", &Machine::this().choose(&index)?)
-                        .await?;
+                        .await
+                        .map_err(|failure| failure.within("the manifest for this node"))?;
                 }
                 Document::Manifest { config, layers } => {
-                    let config = self.verified("blobs", &config).await?;
+                    let config = self
+                        .verified("blobs", &config)
+                        .await
+                        .map_err(|failure| failure.within("the configuration"))?;
                     let blobs = layers.into_iter().map(|layer| Blob {
                         digest: Some(layer.digest),
                         size: layer.size,
@@ -174,7 +180,8 @@ impl<'a> Repository<'a> {
         let realm = self.referral(asked_by, &service.realm)?;
         let response = self
             .follow(service.request(realm, &self.endpoint.repository(self.name), login))
-            .await?;
+            .await
+            .map_err(|failure| failure.within("cannot get a token"))?;
         if !response.status().is_success() {
             return Err(self.refusal(response).await);
         }
@@ -206,8 +213,11 @@ impl<'a> Repository<'a> {
 
     /// Follows redirects. Another server gets neither the header Authorization nor the body.
     async fn follow(&self, mut request: Request) -> Result<Response, Failure> {
-        for _ in 0..=REDIRECTS_MAX {
-            let response = self.clients.send(&request).await?;
+        for redirects in 0..=REDIRECTS_MAX {
+            let response = match self.clients.send(&request).await {
+                Err(failure) if redirects > 0 => return Err(failure.within("after a redirect")),
+                result => result?,
+            };
             let Some(location) = header(&response, "location").filter(|_| response.status().is_redirection())
             else {
                 return Ok(response);
@@ -255,9 +265,10 @@ impl<'a> Repository<'a> {
         };
         // Registries also hide private repositories behind 404.
         let is_refused = matches!(status.as_u16(), 400..=404);
-        Failure::new(
-            if is_refused { Cause::Refused } else { Cause::Other },
-            message.concat() + cure,
-        )
+        let cause = if is_refused { Cause::Refused } else { Cause::Other };
+        Failure {
+            is_absent: matches!(status.as_u16(), 401 | 403 | 404),
+            ..Failure::new(cause, message.concat() + cure)
+        }
     }
 }

@@ -31,6 +31,7 @@ async fn pull_with(registries: &Registries, name: &str, user: &str) -> Result<()
         server: String::new(),
         username: user.to_owned(),
         password: "secret".to_owned(),
+        secret_uid: None,
     };
     let (clients, endpoints) = (
         Clients::new(&registries.ca_files)?,
@@ -38,7 +39,7 @@ async fn pull_with(registries: &Registries, name: &str, user: &str) -> Result<()
     );
     let mut repository = Repository::new(&clients, registries, &endpoints[0], &name, Some(&login));
     let blob = repository.contents().await?.1.layers.remove(0).blob;
-    let mut download = Download::start(&mut repository, blob.digest.unwrap(), blob.size).await?;
+    let mut download = Download::start(repository, blob.digest.unwrap(), blob.size).await?;
     let mut bytes = Vec::new();
     while let Some(chunk) = download.next().await? {
         bytes.extend(chunk);
@@ -263,4 +264,32 @@ async fn a_private_certificate_has_to_be_named() {
     assert_fails(pull_with(&registries, &name, "").await, "no certificate");
     std::fs::write(file.path(), certificate).unwrap();
     pull_with(&registries, &name, "").await.unwrap();
+}
+
+#[tokio::test]
+async fn only_a_denied_manifest_means_that_the_image_is_absent() {
+    for (path, status, expected) in [
+        ("manifests", 401, true),
+        ("manifests", 403, true),
+        ("manifests", 404, true),
+        ("manifests", 400, false),
+        ("manifests", 408, false),
+        ("manifests", 429, false),
+        ("manifests", 503, false),
+        ("blobs", 404, false),
+    ] {
+        let registry = registry();
+        registry.intercept(move |request, usual| {
+            if request.path.contains(path) {
+                Reply::new(status, "").header("retry-after", "3600")
+            } else {
+                usual
+            }
+        });
+        assert_eq!(
+            pull(&registry).await.unwrap_err().is_absent,
+            expected,
+            "{path} {status}"
+        );
+    }
 }

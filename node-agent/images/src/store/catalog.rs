@@ -14,9 +14,10 @@ use super::grant::Grant;
 use crate::digest::short_name;
 use crate::interface::{Image, ImageConfig};
 use crate::layout::{Layout, if_exists, list, random_name, try_lock};
+use crate::manifest::Contents;
 
 /// How many grants an image keeps. A login whose grant was dropped asks the registry once more.
-const GRANTS_MAX: usize = 100;
+const GRANTS_MAX: usize = 200;
 
 /// What a name stands for.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +28,9 @@ pub(super) struct Record {
     pub(super) layers: Vec<String>,
     /// For images from registries. The newest first.
     pub(super) grants: Vec<Grant>,
+    /// For images from Docker: the image is no local build, so its registry may have a newer one.
+    #[serde(default)]
+    pub(super) is_registry_copy: bool,
 }
 
 /// The files of a store at one moment.
@@ -36,6 +40,22 @@ pub(super) struct Catalog {
 }
 
 impl Record {
+    pub(super) fn new(id: String, contents: Contents, grants: Vec<Grant>) -> Self {
+        Self {
+            id,
+            layers: contents.stack(),
+            config: contents.config,
+            grants,
+            is_registry_copy: false,
+        }
+    }
+
+    fn add_grants(&mut self, newest: &[Grant]) {
+        self.grants.retain(|grant| !newest.contains(grant));
+        self.grants.splice(..0, newest.iter().cloned());
+        self.grants.truncate(GRANTS_MAX);
+    }
+
     pub(super) fn into_image(self, layout: &Layout) -> Image {
         Image {
             lock: stack_path(layout, &self.layers),
@@ -78,17 +98,35 @@ impl Catalog {
 
     /// Writes a record. If the key stood for the same image before, the earlier grants stay.
     pub(super) fn save(&self, key: &str, mut record: Record) -> io::Result<()> {
+        self.update(key, |old| {
+            if let Some(mut old) = old.filter(|old| old.id == record.id) {
+                old.add_grants(&record.grants);
+                record.grants = old.grants;
+            }
+            Some(record)
+        })
+    }
+
+    /// Adds grants to a record, unless the key stands for another image than `id` by now.
+    pub(super) fn grant_image(&self, key: &str, id: &str, grants: &[Grant]) -> io::Result<()> {
+        self.update(key, |record| {
+            let mut record = record.filter(|record| record.id == id)?;
+            record.add_grants(grants);
+            Some(record)
+        })
+    }
+
+    /// Replaces a record atomically, unless `change` returns `None`.
+    fn update(&self, key: &str, change: impl FnOnce(Option<Record>) -> Option<Record>) -> io::Result<()> {
         let store = self.layout.open()?;
         store.lock_shared()?;
-        self.touch_stack(&record.layers)?;
         let names = File::open(self.layout.names())?;
         names.lock()?;
         let path = self.record_path(key);
-        if let Some(mut old) = read_record(&path)?.filter(|old| old.id == record.id) {
-            old.grants.retain(|grant| !record.grants.contains(grant));
-            record.grants.extend(old.grants);
-            record.grants.truncate(GRANTS_MAX);
-        }
+        let Some(record) = change(read_record(&path)?) else {
+            return Ok(());
+        };
+        self.touch_stack(&record.layers)?;
         let temporary = path.with_extension(random_name());
         let mut file = File::create_new(&temporary)?;
         file.write_all(&serde_json::to_vec(&record)?)?;
@@ -208,4 +246,18 @@ fn stack_path(layout: &Layout, layers: &[String]) -> PathBuf {
 fn read_record(path: &Path) -> io::Result<Option<Record>> {
     let record = if_exists(fs::read(path))?.and_then(|bytes| serde_json::from_slice::<Record>(&bytes).ok());
     Ok(record.filter(|record| !record.layers.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_0_4_0_is_read() {
+        let released = r#"{"id": "i", "layers": ["l"], "grants": ["everyone"], "config":
+            {"entrypoint": [], "cmd": [], "env": [], "user": "", "working_dir": "", "stop_signal": "", "volumes": []}}"#;
+        let record: Record = serde_json::from_str(released).unwrap();
+        assert_eq!(record.grants, [Grant::everyone()]);
+        assert_eq!(record.config.platform_mismatch(), None);
+    }
 }

@@ -34,6 +34,15 @@ impl Grant {
         ]))
     }
 
+    /// With this login, and with any login that its Secret holds later. The kubelet matches pull Secrets in the same two ways.
+    pub(super) fn login_and_secret(name: &ImageName, login: &Credential) -> Vec<Self> {
+        let secret = login
+            .secret_uid
+            .iter()
+            .map(|uid| Self(short_name(&["secret", &name.registry, uid])));
+        secret.chain([Self::login(name, login)]).collect()
+    }
+
     /// From the repository of this name. A request has this grant once the repository has answered it.
     pub(super) fn repository(name: &ImageName) -> Self {
         Self(short_name(&["repository", &name.registry, &name.path]))

@@ -2,6 +2,7 @@
 
 mod catalog;
 mod grant;
+mod import;
 mod layers;
 mod pull;
 
@@ -254,6 +255,7 @@ impl From<Failure> for ImageError {
         Self::Pull {
             problem: failure.message,
             is_on_node: false,
+            is_absent: false,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_images::PullPolicy::{Always, Never};
+use bosun_images::PullPolicy::{Always, IfMissing, Never};
 use bosun_images::{ImageError, Request};
 use bosun_images_testing::{Registry, Reply, TestImage, digest, gzip};
 use serde_json::json;
@@ -38,17 +38,19 @@ async fn an_archive_is_only_for_its_namespace() {
     assert_eq!((rig.registry.requests().len(), rig.count("scratch")), (0, 0));
 }
 
-fn build(docker: &Registry, image: TestImage) {
+fn put_into(docker: &Registry, image: TestImage, repo_digests: Vec<String>) {
     let id = digest(&image.config());
     docker.intercept(move |request, missing| match request.path.as_str() {
-        "/images/docker.io/library/app:latest/json" => Reply::new(200, json!({"Id": id}).to_string()),
+        "/images/docker.io/library/app:latest/json" => {
+            Reply::new(200, json!({"Id": id, "RepoDigests": repo_digests}).to_string())
+        }
         path if path == format!("/images/{id}/get") => Reply::new(200, image.docker_archive("")),
         _ => missing,
     });
 }
 
 #[tokio::test]
-async fn docker_is_asked_first() {
+async fn docker_is_asked_first_and_only_its_builds_beat_always() {
     let (mut rig, docker) = (Rig::new(), Registry::start());
     let (socket, address) = (rig.path("docker.sock"), docker.address());
     rig.restart(|settings| settings.local_docker = Some(socket.clone()));
@@ -66,9 +68,16 @@ async fn docker_is_asked_first() {
         }
     });
     assert_fails(rig.get("other", Always).await, "404");
+    put_into(
+        &docker,
+        image(&["pulled"]),
+        vec![format!("app@{}", digest(b"old"))],
+    );
+    assert_ne!(rig.get("app", IfMissing).await.unwrap().id, public.id);
+    assert_eq!(rig.get("app", Always).await.unwrap().id, public.id);
     let asked = rig.registry.requests();
     for (version, is_new) in [("1", true), ("2", true), ("1", false)] {
-        build(&docker, image(&[version]));
+        put_into(&docker, image(&[version]), Vec::new());
         let found = rig.get("app", Always).await.unwrap();
         rig.mount(&found);
         assert_eq!(

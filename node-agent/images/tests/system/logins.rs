@@ -12,6 +12,7 @@ fn with(passwords: &[&str], name: &str, policy: PullPolicy) -> Request {
         server: "docker.io".to_owned(),
         username: "u".to_owned(),
         password: (*password).to_owned(),
+        secret_uid: None,
     };
     Request {
         credentials: passwords.iter().map(login).collect(),
@@ -112,4 +113,47 @@ async fn the_login_of_a_credential_helper_is_for_all_pods() {
     rig.shell("install helper docker-credential-test; PATH=$PWD:$PATH $PROGRAM store $MIRROR red/app");
     assert_eq!(rig.shell("cat get"), rig.registry.address());
     rig.get("red/app", Never).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_secret_keeps_its_images_when_its_login_is_renewed() {
+    let rig = rig();
+    let ask = |secret: &str, password, policy| {
+        let mut request = with(&[password], "red/app", policy);
+        request.credentials[0].secret_uid = Some(secret.to_owned());
+        rig.ask(request)
+    };
+    ask("first", "red", IfMissing).await.unwrap();
+    for (secret, password, expected) in [
+        ("first", "renewed", true),
+        ("copy", "renewed", false),
+        ("copy", "red", true),
+        ("copy", "renewed", true),
+        ("stranger", "renewed", false),
+    ] {
+        assert_eq!(
+            ask(secret, password, Never).await.is_ok(),
+            expected,
+            "{secret} {password}"
+        );
+    }
+    assert_fails(ask("first", "renewed", Always).await, "401");
+}
+
+#[test]
+fn a_refusal_says_why_the_node_has_no_login() {
+    let rig = rig();
+    let pull = || rig.shell("PATH=$PWD:$PATH $PROGRAM store $MIRROR red/app");
+    assert!(pull().ends_with("no login for this registry in config.json"));
+    fs::write(rig.path("config.json"), r#"{"credsStore": "test"}"#).unwrap();
+    for (script, is_shown) in [
+        ("echo words; exit 1", true),
+        ("echo words >&2; exit 1", true),
+        ("echo words", false),
+        (r#"echo '{"Secret": "words'; exit 1"#, false),
+    ] {
+        fs::write(rig.path("helper"), format!("#!/bin/sh\n{script}")).unwrap();
+        rig.shell("install helper docker-credential-test");
+        assert_eq!(pull().contains("words"), is_shown, "{script}");
+    }
 }

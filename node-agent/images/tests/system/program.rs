@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bosun_host::Host;
-use bosun_images::{Progress, Registries, Request, Settings, Store, UNPACK_COMMAND, unpack_main};
+use bosun_images::{ImageError, Progress, Registries, Request, Settings, Store, UNPACK_COMMAND, unpack_main};
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
@@ -43,6 +43,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             &Progress::default(),
         )) {
             Ok(image) => println!("{}", image.layers_directory.join(&image.layers[0]).display()),
+            Err(error @ ImageError::Pull { is_absent: true, .. }) => println!("absent: {error}"),
             Err(error) => println!("failed: {error}"),
         },
         None => runtime.block_on(store.collect(Duration::ZERO)),

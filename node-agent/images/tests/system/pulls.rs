@@ -51,7 +51,11 @@ async fn the_policy_decides_when_the_registry_is_asked() {
     rig.registry.intercept(|_, _| Reply::new(404, ""));
     assert!(matches!(
         rig.get("app", Always).await,
-        Err(ImageError::Pull { is_on_node: true, .. })
+        Err(ImageError::Pull {
+            is_on_node: true,
+            is_absent: false,
+            ..
+        })
     ));
     rig.restart(|settings| settings.registries.mirrors = vec!["none".parse().unwrap()]);
     rig.get("app", Always).await.unwrap();
@@ -90,7 +94,7 @@ async fn pods_and_processes_share_one_download() {
         until(|| {
             second
                 .get()
-                .is_some_and(|progress| progress.done_bytes == base.blobs()[0].len() as u64 / 2)
+                .is_some_and(|progress| progress.done_bytes >= base.blobs()[0].len() as u64 / 2)
         })
         .await;
         drop(deleted);
@@ -196,9 +200,8 @@ async fn the_next_mirror_is_asked() {
     assert_eq!(rig.registry.requests().len(), 1);
 }
 
-#[test]
-fn a_proxy_is_used_except_for_loopback() {
-    // Nothing can leave this namespace, even if the proxy is ignored.
+/// Nothing can leave the new network namespace, even if a proxy is ignored.
+fn go_offline() {
     bosun_linux::unshare(rustix::thread::UnshareFlags::NEWNET).unwrap();
     assert!(
         std::process::Command::new("ip")
@@ -207,6 +210,11 @@ fn a_proxy_is_used_except_for_loopback() {
             .unwrap()
             .success()
     );
+}
+
+#[test]
+fn a_proxy_is_used_except_for_loopback() {
+    go_offline();
     let (rig, proxy) = (Rig::new(), Registry::start());
     for mirror in ["https://mirror.invalid", "$MIRROR"] {
         rig.shell(&format!(
@@ -216,4 +224,59 @@ fn a_proxy_is_used_except_for_loopback() {
     }
     assert_eq!(proxy.requests(), ["CONNECT mirror.invalid:443"]);
     assert_eq!(rig.registry.requests().len(), 1);
+}
+
+#[test]
+fn a_failed_connection_is_explained_and_told_from_an_absent_image() {
+    go_offline();
+    let rig = Rig::new();
+    let distant = "https://192.0.2.1";
+    for (proxy, mirror, start, part) in [
+        ("", "none", "absent", "no registry may be asked"),
+        ("", "$MIRROR", "absent", "404"),
+        ("", distant, "absent", "unreachable"),
+        ("", "http://127.0.0.1:1", "failed", "refused"),
+        (
+            "http://u:secret@192.0.2.2:1",
+            distant,
+            "failed",
+            "through the proxy http://192.0.2.2:1: ",
+        ),
+        (
+            "socks5://127.0.0.1:1",
+            distant,
+            "failed",
+            "SOCKS is not supported",
+        ),
+    ] {
+        let output = rig.shell(&format!("env -i ALL_PROXY={proxy} $PROGRAM store {mirror} app"));
+        assert!(output.starts_with(start) && output.contains(part), "{output}");
+    }
+}
+
+#[tokio::test]
+async fn six_layers_download_at_once_and_are_applied_in_order() {
+    let rig = Rig::new();
+    let app = (0..9).fold(TestImage::new(), |app, number: u8| {
+        app.layer(Layer::new().file("last", 0o644, number.to_string()))
+    });
+    rig.registry.push("t/app", &app);
+    rig.registry.hold_layers();
+    let downloads = || app.blobs().iter().map(|blob| rig.downloads(blob)).sum::<usize>();
+    let halves: u64 = app.blobs()[..6].iter().map(|blob| blob.len() as u64 / 2).sum();
+    let progress = Progress::default();
+    let meanwhile = async {
+        until(|| {
+            progress
+                .get()
+                .is_some_and(|progress| progress.done_bytes >= halves)
+        })
+        .await;
+        assert_eq!(downloads(), 6);
+        rig.registry.release_layers();
+    };
+    let (pulled, ()) = tokio::join!(rig.store.get(request("t/app", IfMissing), &progress), meanwhile);
+    rig.mount(&pulled.unwrap());
+    assert_eq!(rig.shell("cat merged/last"), "8");
+    assert_eq!(downloads(), 9);
 }

@@ -132,6 +132,7 @@ impl Registry {
             server: self.address.clone(),
             username: USER.to_owned(),
             password: password.unwrap_or(PASSWORD).to_owned(),
+            secret_uid: None,
         }
     }
 }

@@ -72,7 +72,9 @@ impl PodImages {
             .await
             .map_err(|error| match error {
                 ImageError::NotPresent => PrepareError::NoImage,
-                ImageError::Pull { problem, is_on_node } => PrepareError::failed_pull(problem, is_on_node),
+                ImageError::Pull {
+                    problem, is_on_node, ..
+                } => PrepareError::failed_pull(problem, is_on_node),
             })?;
         let held = root_of(&image).hold();
         let held = held

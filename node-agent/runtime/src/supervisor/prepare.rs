@@ -140,6 +140,8 @@ pub(super) fn decode_query(query: PrepareQuery) -> Preparation {
         server: credential.server,
         username: credential.username,
         password: credential.password,
+        // Only the image store needs it, and that is in the agent.
+        secret_uid: None,
     };
     Preparation {
         id: decode_id(query.id),
@@ -179,6 +181,7 @@ mod tests {
                 server: "s".to_owned(),
                 username: "u".to_owned(),
                 password: "p".to_owned(),
+                secret_uid: None,
             }],
             sandbox: SandboxSpec {
                 namespace: "n".to_owned(),

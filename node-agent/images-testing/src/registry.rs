@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -39,6 +40,9 @@ struct State {
     logins: BTreeMap<String, Vec<String>>,
     requests: Vec<String>,
     holds_layers: bool,
+    latency: Duration,
+    /// For each connection.
+    bytes_per_second: Option<usize>,
     interceptor: Option<Interceptor>,
 }
 
@@ -163,6 +167,13 @@ impl Registry {
         self.shared.state.lock().requests.clone()
     }
 
+    /// For benchmarks. From now on, each reply begins after `latency`, and each connection carries at most this rate.
+    pub fn slow_down(&self, latency: Duration, bytes_per_second: Option<usize>) {
+        let mut state = self.shared.state.lock();
+        state.latency = latency;
+        state.bytes_per_second = bytes_per_second;
+    }
+
     /// From now on, each download of a layer stops half way.
     pub fn hold_layers(&self) {
         self.shared.state.lock().holds_layers = true;
@@ -190,16 +201,29 @@ impl Shared {
             return Reply::new(400, "").write_head(stream);
         };
         let reply = self.state.lock().answer(&request);
+        let latency = self.state.lock().latency;
+        std::thread::sleep(latency);
         reply.write_head(stream)?;
         if request.method != "HEAD" {
             let (first, second) = reply.body.split_at(reply.body.len() / 2);
-            stream.write_all(first)?;
+            self.send(stream, first)?;
             self.released.wait_while(&mut self.state.lock(), |state| {
                 state.holds_layers && reply.is_layer
             });
-            stream.write_all(second)?;
+            self.send(stream, second)?;
         }
         stream.flush()
+    }
+
+    fn send(&self, stream: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+        let Some(bytes_per_second) = self.state.lock().bytes_per_second else {
+            return stream.write_all(bytes);
+        };
+        for part in bytes.chunks(bytes_per_second / 100) {
+            stream.write_all(part)?;
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        Ok(())
     }
 }
 

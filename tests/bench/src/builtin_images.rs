@@ -1,4 +1,4 @@
-//! The built-in runtime for `containers`: short pods, and the pull of a large image beside containerd's. The registry is on loopback.
+//! The built-in runtime for `containers`: short pods, and pulls beside containerd's. The registry is on loopback.
 
 use std::process::Command;
 use std::time::Duration;
@@ -14,6 +14,14 @@ use crate::throughput::run_job;
 
 /// How often memory is read during a pull.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The delay of each request to a distant registry.
+const LATENCY: Duration = Duration::from_millis(100);
+/// How many layers the image from a distant registry has on top of busybox.
+const LAYERS: usize = 12;
+const LAYER_MEGABYTES: u64 = 6;
+/// The zeros that end a tar archive.
+const TAR_END_BYTES: usize = 1024;
 
 /// Writes a tar archive of `$1` bytes of this machine's files, for a realistic mix of sizes and contents.
 const PACK_FILES: &str = r#"
@@ -43,25 +51,55 @@ impl Builtin {
         pod(format!("{}/small:1", self.registry.address()))
     }
 
-    /// Lets this cluster, and one whose containerd has this socket, pull the same image.
+    /// Lets this cluster, and one whose containerd has this socket, pull the same images: a large one, and two with many layers
+    /// from a distant registry.
     pub(crate) async fn compare_pulls(
         &self,
         other: &Cluster,
         socket: &str,
         megabytes: u64,
     ) -> anyhow::Result<String> {
-        let files = Command::new("sh")
-            .args(["-c", PACK_FILES, "sh", &(megabytes * 1_000_000).to_string()])
-            .output()?;
-        ensure!(
-            files.status.success(),
-            "tar: {}",
-            String::from_utf8_lossy(&files.stderr)
-        );
-        let unpacked = files.stdout.len() / 1_000_000;
-        let image = TestImage::busybox().layer(Layer::from_tar(files.stdout));
-        let manifest = self.registry.push("large:1", &image);
-        let repository = format!("{}/large", self.registry.address());
+        let files = pack_files(megabytes)?;
+        let unpacked = files.len() / 1_000_000;
+        let image = TestImage::busybox().layer(Layer::from_tar(files));
+        let packed = image.blobs()[1].len() / 1_000_000;
+        let times = self.pull_on_both(other, socket, "large", &image).await?;
+        let mut lines = vec![format!(
+            "pull and unpack of {unpacked} MB, {packed} MB with gzip: {times}"
+        )];
+
+        let files = pack_files(LAYER_MEGABYTES)?;
+        for (repository, bytes_per_second, rate) in
+            [("distant", None, "any rate"), ("slow", Some(2_000_000), "2 MB/s")]
+        {
+            let image = (0..LAYERS).fold(TestImage::busybox(), |image, number| {
+                // The mark makes each layer unique.
+                let mark = Layer::new()
+                    .file("mark", 0o644, format!("{repository} {number}"))
+                    .tar();
+                image.layer(Layer::from_tar(
+                    [&mark[..mark.len() - TAR_END_BYTES], &files].concat(),
+                ))
+            });
+            let packed = image.blobs()[1..].iter().map(Vec::len).sum::<usize>() / 1_000_000;
+            self.registry.slow_down(LATENCY, bytes_per_second);
+            let times = self.pull_on_both(other, socket, repository, &image).await?;
+            lines.push(format!(
+                "{LAYERS} layers, {packed} MB with gzip, {LATENCY:?} per request, {rate} per connection: {times}"
+            ));
+        }
+        Ok(lines.join("\n"))
+    }
+
+    async fn pull_on_both(
+        &self,
+        other: &Cluster,
+        socket: &str,
+        repository: &str,
+        image: &TestImage,
+    ) -> anyhow::Result<String> {
+        let manifest = self.registry.push(&format!("{repository}:1"), image);
+        let repository = format!("{}/{repository}", self.registry.address());
         let name = format!("{repository}:1");
 
         let peer = tokio::net::UnixStream::connect(socket).await?.peer_cred()?;
@@ -74,11 +112,20 @@ impl Builtin {
                 .args(["-a", socket, "-n", "k8s.io", "images", "rm", "--sync"])
                 .args(names),
         )?;
-        let packed = image.blobs()[1].len() / 1_000_000;
-        Ok(format!(
-            "pull and unpack of {unpacked} MB, {packed} MB with gzip: builtin {ours}; containerd {theirs}"
-        ))
+        Ok(format!("builtin {ours}; containerd {theirs}"))
     }
+}
+
+fn pack_files(megabytes: u64) -> anyhow::Result<Vec<u8>> {
+    let files = Command::new("sh")
+        .args(["-c", PACK_FILES, "sh", &(megabytes * 1_000_000).to_string()])
+        .output()?;
+    ensure!(
+        files.status.success(),
+        "tar: {}",
+        String::from_utf8_lossy(&files.stderr)
+    );
+    Ok(files.stdout)
 }
 
 fn pod(image: String) -> PodSpec {

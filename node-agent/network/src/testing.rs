@@ -59,7 +59,7 @@ pub(crate) fn view(services: impl IntoIterator<Item = NetworkService>) -> View {
     for service in services {
         put(
             &mut view,
-            record_key(Kind::Service, "default", &service.name),
+            record_key(Kind::Service, &service.namespace, &service.name),
             Value::Service(service),
         );
     }

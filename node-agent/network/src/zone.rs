@@ -52,14 +52,23 @@ pub(crate) fn start_of_authority() -> Option<Record> {
 }
 
 fn in_cluster(view: &View, labels: &[&str]) -> Option<Vec<RData>> {
+    let name_server = || Some(vec![RData::A(view.ranges()?.dns_address().into())]);
     match labels {
         [] => {
             let server = absolute(&format!("ns.dns.{CLUSTER_DOMAIN}"))?;
             Some(vec![start_of_authority()?.data, RData::NS(NS(server))])
         }
-        ["ns", "dns"] => Some(vec![RData::A(view.ranges()?.dns_address().into())]),
+        ["ns", "dns"] => name_server(),
+        // Charts name this Service as the resolver of nginx. A user's own Service of that name comes first.
+        ["kube-dns", "kube-system", "svc"]
+            if view
+                .service(&record_key(Kind::Service, "kube-system", "kube-dns"))
+                .is_none() =>
+        {
+            name_server()
+        }
         // A name with names below it exists. Source: RFC 8020.
-        ["svc" | "pod" | "dns"] | [_, "pod"] => Some(Vec::new()),
+        ["svc" | "pod" | "dns"] | [_, "pod"] | ["kube-system", "svc"] => Some(Vec::new()),
         ["_tcp" | "_udp" | "_sctp", name, namespace, "svc"] => view
             .service(&record_key(Kind::Service, namespace, name))
             .map(|_| Vec::new()),
@@ -170,6 +179,23 @@ mod tests {
     use crate::testing::{backend, service, view};
 
     #[test]
+    fn a_service_called_kube_dns_keeps_its_name() {
+        let name = absolute("kube-dns.kube-system.svc.cluster.local").unwrap();
+        let own = RData::A(Ipv4Addr::new(10, 96, 0, 53).into());
+        for (address, expected) in [
+            ("10.96.0.53", Lookup::Found(vec![own])),
+            ("None", Lookup::Missing),
+        ] {
+            let view = view([NetworkService {
+                namespace: "kube-system".to_owned(),
+                ports: Vec::new(),
+                ..service("kube-dns", address, [])
+            }]);
+            assert_eq!(lookup(&view, &name), expected);
+        }
+    }
+
+    #[test]
     fn names_follow_the_specification() {
         let member = NetworkBackend {
             hostname: "db-0".to_owned(),
@@ -203,6 +229,9 @@ mod tests {
                 "cluster.local. cluster.local. 1 0 0 0 5, ns.dns.cluster.local.",
             ),
             ("ns.dns.cluster.local", "10.96.0.10"),
+            ("kube-dns.kube-system.svc.cluster.local", "10.96.0.10"),
+            ("kube-system.svc.cluster.local", ""),
+            ("kube-dns.@", "Missing"),
             (
                 "db.@",
                 "10.192.1.2, 10.192.1.3, 0 1 5432 db-0.db.@., 0 1 5432 10-192-1-3.db.@.",

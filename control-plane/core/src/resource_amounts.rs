@@ -102,7 +102,7 @@ impl ResourceAmounts {
     }
 
     /// Sets the amount of one resource.
-    pub(crate) fn set(&mut self, resource: &str, amount: i128) {
+    pub fn set(&mut self, resource: &str, amount: i128) {
         match resource {
             "cpu" => self.cpu = amount,
             "memory" => self.memory = amount,
@@ -157,7 +157,8 @@ impl ResourceAmounts {
             .filter(|(_, amount)| *amount != 0)
     }
 
-    fn raise_to(&mut self, other: &Self) {
+    /// Keeps the larger amount of each resource.
+    pub fn raise_to(&mut self, other: &Self) {
         self.combine(other, i128::max);
     }
 

@@ -38,15 +38,12 @@ impl Snapshot {
     }
 
     /// The unfinished pods of a namespace that have a node and end by themselves, the oldest first.
-    pub fn ending_pods(&self, namespace: &str) -> impl Iterator<Item = &Arc<Pod>> + use<'_> {
-        let namespace = Name::from(namespace);
-        let from = self
-            .index
-            .occupancy
-            .ending
-            .range((namespace.clone(), None, Name::default())..);
-        from.take_while(move |(of, ..)| *of == namespace)
-            .filter_map(|(of, _, name)| self.find(of, name))
+    pub fn ending_pods(&self, namespace: &str) -> impl DoubleEndedIterator<Item = &Arc<Pod>> + use<'_> {
+        let first_of = |namespace: &str| (Name::from(namespace), None::<Time>, Name::default());
+        // No name sorts between these two.
+        let range = first_of(namespace)..first_of(&format!("{namespace}\0"));
+        let entries = self.index.occupancy.ending.range(range);
+        entries.filter_map(|(of, _, name)| self.find(of, name))
     }
 
     /// The requests of a node's pods that do not end by themselves.

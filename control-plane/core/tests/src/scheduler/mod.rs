@@ -7,6 +7,8 @@ mod preassigned_tests;
 mod preemption_tests;
 mod priority_tests;
 mod queue_model;
+mod queue_model_cluster;
+mod queue_model_cluster_tests;
 mod queue_model_tests;
 mod queue_tests;
 mod quota_line_tests;

@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result};
 use bosun_host::Host;
 use bosun_runtime::images::Settings;
+use bosun_runtime::linux::oom_score;
 use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
 use bosun_runtime::{RuntimeChoice, RuntimeKind, choose_runtime, recorded_runtime, remember_runtime};
 use std::path::Path;
@@ -50,7 +51,7 @@ pub(crate) async fn resolve(host: &Host, directory: &Path, option: RuntimeOption
     Ok(kind)
 }
 
-/// The runtime of an agent, whose supervisor is this program.
+/// The runtime of an agent, whose supervisor is this program. Protects both from the OOM killer.
 pub(crate) fn supervised(
     host: &Host,
     directory: &Path,
@@ -58,6 +59,7 @@ pub(crate) fn supervised(
     lifetime: Lifetime,
     images: Settings,
 ) -> SupervisedRuntime {
+    oom_score::protect_this_process(&*host.disk);
     let supervisor = own_program(host.clone(), directory, kind);
     SupervisedRuntime::new(host.clone(), directory, kind, supervisor, lifetime).with_images(images)
 }

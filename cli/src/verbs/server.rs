@@ -17,6 +17,7 @@ use bosun_control_plane::{
 use bosun_core::network::RangeSettings;
 use bosun_proto::network::Ipv4Net;
 use bosun_proto::scalars::Amount;
+use bosun_runtime::linux::oom_score;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -134,6 +135,7 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
 
 /// Runs the server until SIGINT or SIGTERM.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    oom_score::protect_this_process(&*context.host.disk);
     let default = context
         .environment
         .data_home

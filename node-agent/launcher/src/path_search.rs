@@ -5,8 +5,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use rustix::fs::FileType;
 
-/// Searches PATH as execvp(3) does. If PATH is set, Rust's `Command` can use posix_spawn, which is faster, only for a
-/// path.
+/// Searches PATH as execvp(3) does.
 pub fn find_program(name: &OsStr, path: &OsStr) -> Option<OsString> {
     let directories = path.as_bytes().split(|byte| *byte == b':');
     directories

@@ -145,6 +145,8 @@ pub struct Process {
     pub no_new_privileges: bool,
     /// Its system calls are filtered.
     pub seccomp: bool,
+    /// Its `oom_score_adj`. If the kernel refuses the value, the process starts with the inherited one.
+    pub oom_score_adj: i32,
     /// It has standard input.
     pub stdin: bool,
     /// It has a terminal.

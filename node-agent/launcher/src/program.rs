@@ -43,6 +43,8 @@ pub fn main() -> ExitCode {
 fn run(channel: &Channel) -> Result<(), String> {
     let received = channel.receive::<Plan>(&|| Ok(())).or_cannot("read the plan")?;
     let (plan, mut descriptors) = (received.message, received.descriptors);
+    let oom_score_adj = plan.process.oom_score_adj.to_string();
+    write_file("/proc/self/oom_score_adj", &oom_score_adj).unwrap_or_default();
     for file in &plan.control_groups {
         write_file(file, "0").or_cannot(format_args!("join the control group {}", file.display()))?;
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Command, Stdio};
 
-use rustix::fs::{OFlags, Uid, fchown, fcntl_getfl, fcntl_setfl};
+use rustix::fs::{Mode, OFlags, Uid, fchown, fcntl_getfl, fcntl_setfl, open};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
@@ -51,6 +51,15 @@ impl FarEnds {
     pub fn connect(self, command: &mut Command) {
         let stdin = self.stdin.map_or_else(Stdio::null, Stdio::from);
         command.stdin(stdin).stdout(self.stdout).stderr(self.stderr);
+    }
+
+    /// Standard input, output and error. A process without input gets /dev/null.
+    pub fn into_array(self) -> io::Result<[OwnedFd; 3]> {
+        let stdin = match self.stdin {
+            Some(stdin) => stdin,
+            None => open("/dev/null", OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?,
+        };
+        Ok([stdin, self.stdout, self.stderr])
     }
 
     /// Makes a user their owner. Programs also open them by their path: /dev/stdout.

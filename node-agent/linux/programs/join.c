@@ -1,6 +1,6 @@
 // Joins control groups, changes its user, and then executes a program. node-agent/runtime/src/linux/join_program.rs starts it:
 //
-//   bosun-join [--clear-groups] [--user UID GID] CGROUP_PROCS_FILE... -- PROGRAM ARGUMENT...
+//   bosun-join [--user UID GID] CGROUP_PROCS_FILE... -- PROGRAM ARGUMENT...
 //
 // If it cannot join a group or drop its privileges, it exits with 125 and does not execute the program.
 
@@ -58,10 +58,6 @@ static long execute_by_shell(char **command, char **environment) {
 
 static int run(char **arguments, char **environment) {
     char **next = arguments + 1;
-    if (strip_prefix(*next, "--clear-groups")) {
-        check(SYSCALL(setgroups, 0, NULL), "drop ", "the supplementary groups");
-        next++;
-    }
     char **user = NULL;
     if (strip_prefix(*next, "--user")) {
         user = next + 1;

@@ -67,6 +67,8 @@ pub struct ContainerSpec {
     pub limits: Limits,
     /// How much CPU time it gets at least, in thousandths of a core. Engines divide busy CPUs in this proportion.
     pub requested_cpu_milli: u64,
+    /// When memory runs out, the kernel prefers to kill processes with a high value, from -1000 to 1000.
+    pub oom_score_adj: i32,
     /// It must never run twice in the cluster, so it may run only while the lease does
     /// ([`super::Runtime::extend_lease`]).
     pub fenced: bool,
@@ -220,6 +222,8 @@ pub struct Recovery {
     pub mounts_volumes: bool,
     /// Whether the runtime lacks what it needs to pause any container.
     pub cannot_pause: bool,
+    /// Which of the cgroup controllers `cpu`, `memory` and `pids` the runtime cannot use. It ignores their limits.
+    pub missing_controllers: Vec<String>,
     /// The containers that it has.
     pub inventory: Inventory,
 }

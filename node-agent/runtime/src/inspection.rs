@@ -121,5 +121,5 @@ pub fn started_processes(host: &Host, directory: &Path) -> Vec<i32> {
 /// Whether this process can limit the CPU time, the memory and the processes of containers. Finds out with a control group that has
 /// `owner` in its name.
 pub fn can_enforce_limits(host: &Host, owner: &str) -> bool {
-    Cgroups::find(&*host.disk, owner).is_complete()
+    Cgroups::find(&*host.disk, owner).missing_controllers().is_empty()
 }

@@ -85,7 +85,11 @@ impl<R: Runtime> Agent<R> {
                     .and_then(|()| self.network.mount_name_files(&self.node, record, &mut spec))
                     .and_then(|()| tether::install(&*self.host.disk, &self.data_directory, &mut spec))
                 {
-                    Ok(()) => self.runtime.start(*spec),
+                    Ok(()) => {
+                        let warning = self.node.ignored_limits.warn_once(&record.pod, spec.limits);
+                        advance.notes.extend(warning);
+                        self.runtime.start(*spec);
+                    }
                     Err(problem) => advance.postpone(record, &spec.id, &problem, now),
                 },
                 Step::Signal(id, signal) => self.runtime.signal(&id, signal),

@@ -23,6 +23,7 @@ use crate::devices::Devices;
 use crate::node::pressure;
 use crate::own_address::{INTERNAL_IP, OwnAddress};
 use crate::pod::NodeFacts;
+use crate::pod::ignored_limits::IgnoredLimits;
 use crate::pod::network::Reach;
 use crate::pod::settings::KnownSettings;
 
@@ -133,11 +134,19 @@ pub(crate) fn facts(
     // default, since that would take a control group for each container.
     let by_default = machine.processes.map(|possible| possible / 2);
     let address = OwnAddress::new(config.address).current().to_string();
+    let ignored_limits = IgnoredLimits::new(runtime.missing_controllers.clone());
+    if config.pids_limit.is_some() && ignored_limits.contains("pids") {
+        tracing::warn!(
+            "--pids-limit is ignored: this node cannot create such control groups; run the agent as root with a writable /sys/fs/cgroup"
+        );
+    }
     NodeFacts {
         name: config.node_name.clone(),
         probe_address: address.clone(),
         address,
         allocatable: allocatable(config, machine),
+        memory_bytes: machine.memory_bytes,
+        ignored_limits,
         runtime_name: version
             .split_once("://")
             .map_or(version, |(name, _)| name)

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 
 use super::environment::{environment, expand_command};
 use super::images::{uses_host_network, uses_host_pid};
+use super::oom_score::oom_score_adj;
 use super::security_context::Contexts;
 use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::mounts;
@@ -106,6 +107,7 @@ pub(super) fn container_spec(
                 .or(node.image_processes_max.filter(|_| has_image)),
         ),
         requested_cpu_milli: requested_cpu_milli(spec),
+        oom_score_adj: oom_score_adj(&record.pod, spec, node),
         fenced: OnNodeLoss::of(&record.pod).needs_lease(),
         lease_delay: node_loss::delay(&record.pod),
         pause_limit: node_loss::pause_limit(&record.pod),

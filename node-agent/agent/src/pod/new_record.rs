@@ -97,6 +97,12 @@ fn keep_decisions(pod: &mut Pod, reported: &PodStatus, now: WallTime) {
             .pod_ip
             .clone_from(&reported.pod_ip);
     }
+    if !reported.qos_class.is_empty() {
+        pod.status
+            .get_or_insert_default()
+            .qos_class
+            .clone_from(&reported.qos_class);
+    }
     if reported.on_node_loss.is_some() {
         pod.status
             .get_or_insert_default()

@@ -10,6 +10,7 @@ use bosun_proto::pod_runtime::{NodeRuntime, from_image};
 use bosun_proto::scalars::Amount;
 use bosun_runtime::BuiltinImages;
 
+use super::ignored_limits::IgnoredLimits;
 use super::network;
 use super::settings::KnownSettings;
 use crate::devices::Devices;
@@ -26,6 +27,10 @@ pub struct NodeFacts {
     pub probe_address: String,
     /// What pods may use, by resource name.
     pub allocatable: BTreeMap<String, Amount>,
+    /// All its memory, including the reserve.
+    pub memory_bytes: i64,
+    /// The limits that it cannot enforce.
+    pub ignored_limits: IgnoredLimits,
     /// The prefix of container IDs in statuses, such as `process`.
     pub runtime_name: String,
     /// An engine runs the containers, so all of them need an image. For one pod, ask [`Self::runs_image`].

@@ -27,6 +27,8 @@ pub(crate) fn node() -> NodeFacts {
         address: "10.0.0.1".to_owned(),
         probe_address: "127.0.0.1".to_owned(),
         allocatable: BTreeMap::from([("cpu".to_owned(), Amount::from_value(2))]),
+        memory_bytes: 1_000_000_000,
+        ignored_limits: Default::default(),
         runtime_name: "process".to_owned(),
         has_images: false,
         builtin_images: None,

@@ -195,6 +195,25 @@ pub async fn too_much_memory_ends_a_container(rig: &mut Rig) {
     assert_eq!((ended.exit_code, ended.reason.as_str()), (137, "OOMKilled"));
 }
 
+pub async fn a_container_and_its_commands_start_with_its_oom_score(rig: &mut Rig) {
+    let file = "/proc/self/oom_score_adj";
+    let mut spec = rig.shell("p", &format!("read score <{file}; [ $score = 1000 ]"));
+    spec.oom_score_adj = 1000;
+    assert_eq!(rig.run(&spec).await.exit_code, 0);
+    let mut spec = rig.shell("q", "exec sleep 1000");
+    spec.oom_score_adj = 1000;
+    rig.start(&spec).await;
+    rig.started().await;
+    assert_eq!(
+        rig.exec(&spec.id, &["cat", file]).await,
+        Ok(("1000\n".to_owned(), 0))
+    );
+    // A value that needs a privilege does not keep a container from starting.
+    let mut spec = rig.shell("r", "true");
+    spec.oom_score_adj = -997;
+    assert_eq!(rig.run(&spec).await.exit_code, 0);
+}
+
 pub async fn a_container_cannot_fork_without_end(rig: &mut Rig) {
     // Without a limit, it ends by itself.
     let mut spec = rig.shell(

@@ -195,6 +195,7 @@ fn linux(spec: &ContainerSpec, shared_with_node: SharedWithNode) -> LinuxContain
             cpu_quota: quota.map_or(0, to_i64),
             cpu_shares: to_i64(cpu_shares(spec.requested_cpu_milli)),
             memory_limit_in_bytes: spec.limits.memory.map_or(0, to_i64),
+            oom_score_adj: spec.oom_score_adj.into(),
         }),
         security_context: Some(Box::new(LinuxContainerSecurityContext {
             namespace_options: Some(namespaces(shared_with_node)),

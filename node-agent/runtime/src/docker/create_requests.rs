@@ -49,6 +49,19 @@ pub(super) fn cgroup_parent(info: &Value) -> &'static str {
     }
 }
 
+/// The controllers whose limits Docker discards, by what it reports about itself.
+pub(super) fn missing_controllers(info: &Value) -> Vec<String> {
+    let all = [
+        ("cpu", "CpuCfsQuota"),
+        ("memory", "MemoryLimit"),
+        ("pids", "PidsLimit"),
+    ];
+    let missing = all
+        .into_iter()
+        .filter(|(_, key)| info[*key].as_bool() == Some(false));
+    missing.map(|(name, _)| name.to_owned()).collect()
+}
+
 /// The configuration of a container. `sandbox` is what Docker reports about the sandbox container of its pod.
 pub(super) fn container(
     owner: &str,
@@ -147,6 +160,7 @@ fn host_config(
         "Memory": spec.limits.memory.unwrap_or(0),
         // Memory and swap together, so that none of it is swap.
         "MemorySwap": spec.limits.memory.unwrap_or(0),
+        "OomScoreAdj": spec.oom_score_adj,
         "PidsLimit": spec.limits.processes,
         "CgroupParent": cgroup_parent,
         "CpuShares": cpu_shares(spec.requested_cpu_milli),
@@ -238,6 +252,12 @@ mod tests {
         };
         assert_eq!(check(spec(1500), "/HostConfig/CpuQuota"), json!(150_000));
         assert_eq!(check(spec(1), "/HostConfig/CpuQuota"), json!(1_000));
+    }
+
+    #[test]
+    fn a_controller_is_missing_only_if_docker_says_so() {
+        let info = json!({ "MemoryLimit": false, "PidsLimit": true });
+        assert_eq!(missing_controllers(&info), ["memory"]);
     }
 
     /// Requests did not count: all containers had the same share of a busy CPU.

@@ -109,6 +109,11 @@ impl Engine for Docker {
         Ok(format!("docker://{}", version.unwrap_or("unknown")))
     }
 
+    async fn missing_controllers(&self) -> Result<Vec<String>, EngineError> {
+        let info = self.client.get("/info").await?;
+        Ok(create_requests::missing_controllers(&info.body))
+    }
+
     async fn list(&self, owner: &str) -> Result<EngineInventory, EngineError> {
         let filters = json!({ "label": [format!("{OWNER}={owner}")] }).to_string();
         let path = format!("/containers/json?all=1&filters={}", url_encoded(&filters));

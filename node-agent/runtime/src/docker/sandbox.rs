@@ -10,7 +10,11 @@ use super::create_requests::{OWNER, POD, SHAREABLE, extra_hosts, sandbox_name};
 use super::{Docker, REMOVAL_PAUSE, REMOVALS_MAX, network, pause, text};
 use crate::agent_address::API_HOST;
 use crate::error::EngineError;
+use crate::linux::oom_score;
 use crate::prepare::{PortMapping, Preparation, SandboxSpec};
+
+/// Below the value of every container, because killing a sandbox frees no memory and restarts its whole pod.
+const OOM_SCORE_ADJ: i32 = -998;
 
 /// Creates the sandbox container if there is none. Returns the pod's address; `None` if it uses the node's network.
 /// A pod that uses the node's network and has a single container needs no sandbox, and is spared its cost.
@@ -29,7 +33,8 @@ pub(super) async fn create(
     let pod_uid = &*preparation.id.pod_uid;
     let name = sandbox_name(owner, pod_uid);
     let path = format!("/containers/create?name={}", url_encoded(&name));
-    let body = description(owner, pod_uid, &preparation.sandbox);
+    let mut body = description(owner, pod_uid, &preparation.sandbox);
+    body["HostConfig"]["OomScoreAdj"] = oom_score::for_container(&*docker.host.disk, OOM_SCORE_ADJ).into();
     let start = format!("/containers/{}/start", url_encoded(&name));
     let mut attempts = 0;
     loop {

@@ -24,6 +24,11 @@ pub(crate) trait Engine: Sandboxes + Images + Send + Sync + 'static {
     /// The call also shows whether the engine answers. If it does not, the node reports a problem and gets no new pods.
     fn version(&self) -> impl Future<Output = Result<String, EngineError>> + Send;
 
+    /// [`crate::Recovery::missing_controllers`], as far as the engine tells.
+    fn missing_controllers(&self) -> impl Future<Output = Result<Vec<String>, EngineError>> + Send {
+        std::future::ready(Ok(Vec::new()))
+    }
+
     /// All containers and sandboxes of `owner`.
     ///
     /// Containers outlive the supervisor, so a restarted one has to find them. Regular calls also reveal that another

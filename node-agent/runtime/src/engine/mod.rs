@@ -43,6 +43,7 @@ use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::journal::Journal;
 use crate::lease_enforcement::{self, LeaseDeadline};
 use crate::linux::freezer::Freezer;
+use crate::linux::oom_score;
 use crate::linux::usage::{Usage, measure};
 use crate::linux::watched_process::WatchedProcess;
 use crate::logs::{LogRequest, LogStream};
@@ -195,8 +196,9 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         })
     }
 
-    fn start(&self, spec: ContainerSpec) {
+    fn start(&self, mut spec: ContainerSpec) {
         let shared = Arc::clone(&self.shared);
+        spec.oom_score_adj = oom_score::for_container(&*shared.host.disk, spec.oom_score_adj);
         if shared.runs.request(&spec.id, Fence::new(LeaseTerms::of(&spec))) {
             bosun_host::spawn(lifecycle::run(shared, spec));
         }

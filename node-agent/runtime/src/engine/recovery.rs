@@ -45,6 +45,7 @@ pub(super) async fn recover<E: Engine>(
     disk.create_directory(&shared.directory).map_err(file_error(""))?;
     let owner = directory_identity(host, &shared.directory)?;
     let version = retry_while_starting(|| shared.engine.version()).await?;
+    let missing_controllers = retry_while_starting(|| shared.engine.missing_controllers()).await?;
     let listing = retry_while_starting(|| shared.engine.list(&owner)).await?;
     let (journal, _) = Journal::read(host, &in_directory("containers.journal"), "")?;
     journal.begin(None)?;
@@ -63,6 +64,7 @@ pub(super) async fn recover<E: Engine>(
         mounts_volumes: true,
         // The control groups of an engine belong to root.
         cannot_pause: !rustix::process::geteuid().is_root(),
+        missing_controllers,
         inventory: shared.runs.inventory(),
     })
 }

@@ -1,25 +1,23 @@
 //! Control groups, version 1 and 2: finds out which ones this process can create, creates them with limits, reads
 //! and removes them. A host process without limits gets none: it would cost 5 to 8 % of a pod, and still let some
 //! processes escape.
-//!
-//! [`Join`] starts a process inside the groups.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use bosun_host::{Disk, OpenMode};
 use bosun_launcher::{Device, device_filter};
+use bosun_linux::Spawn;
 use bosun_proto::Backoff;
 use rustix::fs::{AtFlags, CWD, unlinkat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
-use super::join_program::{Join, JoinProgram, UserChange};
+use super::join_program::JoinProgram;
+use super::oom_kills;
 use super::proc::read_proc;
 
 /// All groups that are created here are below a group of this name.
@@ -78,7 +76,6 @@ pub(super) enum Version {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ControlGroup {
     directories: Vec<PathBuf>,
-    memory: Option<(PathBuf, Version)>,
     /// Absent if this machine executes no programs in memory.
     joiner: Option<JoinProgram>,
 }
@@ -112,9 +109,15 @@ impl Cgroups {
         found
     }
 
-    /// Whether every limit can be enforced.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.cpu.is_some() && self.memory.is_some() && self.processes.is_some()
+    /// The controllers for limits that cannot be used.
+    pub(crate) fn missing_controllers(&self) -> Vec<String> {
+        let all = [
+            ("cpu", &self.cpu),
+            ("memory", &self.memory),
+            ("pids", &self.processes),
+        ];
+        let missing = all.into_iter().filter(|(_, hierarchy)| hierarchy.is_none());
+        missing.map(|(name, _)| name.to_owned()).collect()
     }
 
     /// Whether no limit can be enforced.
@@ -146,7 +149,6 @@ impl Cgroups {
             if group.add(disk, hierarchy, name, (file, bytes.to_string())) {
                 let directory = hierarchy.parent.join(name);
                 kill_when_full(disk, &directory, hierarchy.version, bytes);
-                group.memory = Some((directory, hierarchy.version));
             }
         }
         if let (Some(count), Some(hierarchy)) = (limits.processes, &self.processes) {
@@ -242,25 +244,22 @@ impl ControlGroup {
         self.directories.iter().map(file).collect()
     }
 
-    /// A command that joins the groups, changes to `user`, and then executes `program`.
-    pub(crate) fn command(&self, program: &OsStr, user: Option<UserChange>) -> io::Result<Command> {
+    /// Makes a process start inside the groups.
+    pub(crate) fn enclose(&self, mut spawn: Spawn) -> Spawn {
         let directories = self.directories.iter();
-        let files = directories
+        spawn.control_groups = directories
             .map(|directory| directory.join("cgroup.procs"))
             .collect();
-        Join { files, user }.command(self.joiner.as_ref(), program)
+        match &self.joiner {
+            Some(joiner) => joiner.wrap(spawn),
+            None => spawn,
+        }
     }
 
-    /// Whether the kernel killed a process of the container because memory ran out. `None` if that is unknown, because
-    /// the group was removed or has no memory limit.
+    /// Whether the kernel killed a process of the container because memory ran out. `None` if no group has the memory controller.
     pub(crate) fn ran_out_of_memory(&self, disk: &dyn Disk) -> Option<bool> {
-        let (directory, version) = self.memory.as_ref()?;
-        let file = match version {
-            Version::One => "memory.oom_control",
-            Version::Two => "memory.events",
-        };
-        let text = read_proc(disk, &directory.join(file).display().to_string())?;
-        Some(oom_kills(&text) > 0)
+        let mut directories = self.directories.iter();
+        Some(directories.find_map(|directory| oom_kills::in_group(disk, directory))? > 0)
     }
 
     /// Removes groups that no process joined.
@@ -361,16 +360,12 @@ pub(crate) fn limit_processes(disk: &dyn Disk, pid: i32, count: u64) -> io::Resu
     write(disk, &root.join(group).join(PROCESSES_MAX), &count.to_string())
 }
 
-/// The memory control group that an engine created for `pid`.
-pub(crate) fn memory_group(disk: &dyn Disk, pid: i32) -> Option<ControlGroup> {
+/// The directory of the memory control group of `pid`.
+pub(crate) fn memory_group(disk: &dyn Disk, pid: i32) -> Option<PathBuf> {
     let mounts = read_proc(disk, "/proc/self/mounts")?;
     let (root, version) = mount_of(disk, &mounts, "memory")?;
     let groups = read_proc(disk, &format!("/proc/{pid}/cgroup"))?;
-    let group = root.join(group_in(&groups, "memory", version)?);
-    Some(ControlGroup {
-        memory: Some((group, version)),
-        ..ControlGroup::default()
-    })
+    Some(root.join(group_in(&groups, "memory", version)?))
 }
 
 /// The path of a process's group, below the mount point, by its `/proc/PID/cgroup`.
@@ -457,13 +452,6 @@ pub(super) fn write(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> 
     disk.open(path, OpenMode::Write)?.write_at(0, text.as_bytes())
 }
 
-fn oom_kills(text: &str) -> u64 {
-    text.lines()
-        .find_map(|line| line.strip_prefix("oom_kill "))
-        .and_then(|count| count.trim().parse().ok())
-        .unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -486,15 +474,5 @@ mod tests {
         assert_eq!(group_in(groups, "cpuacct", Version::One), Some("c"));
         assert_eq!(group_in(groups, "pids", Version::Two), Some("unified"));
         assert_eq!(group_in("", "pids", Version::One), None);
-    }
-
-    #[test]
-    fn kills_for_lack_of_memory_are_counted() {
-        assert_eq!(oom_kills("oom_kill_disable 0\nunder_oom 0\noom_kill 2\n"), 2);
-        assert_eq!(
-            oom_kills("low 0\nhigh 0\nmax 9\noom 1\noom_kill 1\noom_group_kill 0\n"),
-            1
-        );
-        assert_eq!(oom_kills(""), 0);
     }
 }

@@ -5,6 +5,7 @@
 //! process becomes its child. An inherited environment variable tells which container it belongs to. A process that
 //! leaves its group and clears its environment escapes, unless the container has a control group.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -37,10 +38,11 @@ pub(crate) async fn kill_marked(disk: &dyn Disk, mark: &Path) {
     kill_all(disk, || children(disk), |found| found == mark).await;
 }
 
-/// Kills what the previous run left of all containers whose output is below `root`.
-pub(crate) async fn kill_of_previous_run(disk: &dyn Disk, root: &Path) {
+/// Kills what the previous run left of all containers whose output is in one of these directories.
+pub(crate) async fn kill_of_previous_run(disk: &dyn Disk, directories: &BTreeSet<PathBuf>) {
+    let is_wanted = |mark: &Path| mark.parent().is_some_and(|parent| directories.contains(parent));
     let all = || all_processes(disk).iter().map(|process| process.pid).collect();
-    kill_all(disk, all, |found| found.starts_with(root)).await;
+    kill_all(disk, all, is_wanted).await;
 }
 
 async fn kill_all(disk: &dyn Disk, candidates: impl Fn() -> Vec<i32>, is_wanted: impl Fn(&Path) -> bool) {

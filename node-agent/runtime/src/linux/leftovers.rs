@@ -81,8 +81,12 @@ fn leftover_groups(processes: &[ProcessStat], marks: &BTreeMap<i32, ProcessMark>
         .iter()
         .map(|process| (process.pid, process.start_ticks))
         .collect();
+    let numbered_since = numbered_since(processes);
     let led_by_ours = |process: &ProcessStat, number: i32| {
-        marks.get(&number).is_some_and(|mark| {
+        let mark = marks
+            .get(&number)
+            .filter(|mark| mark.start_ticks >= numbered_since);
+        mark.is_some_and(|mark| {
             let is_leader = |start: &u64| *start == mark.start_ticks;
             leaders.get(&number).is_none_or(is_leader) && process.start_ticks >= mark.start_ticks
         })
@@ -99,7 +103,7 @@ fn leftover_groups(processes: &[ProcessStat], marks: &BTreeMap<i32, ProcessMark>
 /// number of a session is not reused as long as a member is left.
 pub(crate) fn groups_of_session(processes: &[ProcessStat], session: SessionMark) -> Vec<i32> {
     let foreign = |process: &ProcessStat| process.pid == session.pid && process.start_ticks != session.ticks;
-    if processes.iter().any(foreign) {
+    if session.ticks < numbered_since(processes) || processes.iter().any(foreign) {
         return Vec::new();
     }
     processes
@@ -108,6 +112,13 @@ pub(crate) fn groups_of_session(processes: &[ProcessStat], session: SessionMark)
         .filter(|process| process.start_ticks >= session.ticks)
         .map(|process| process.group)
         .collect()
+}
+
+/// When PID 1 started, in clock ticks since boot. An older mark is from another PID namespace, as after a restart of the container
+/// in which the node runs. Its number says nothing about these processes.
+fn numbered_since(processes: &[ProcessStat]) -> u64 {
+    let first = processes.iter().find(|process| process.pid == 1);
+    first.map_or(0, |process| process.start_ticks)
 }
 
 #[cfg(test)]
@@ -140,6 +151,7 @@ mod tests {
         };
         assert_eq!(groups_of_session(&[leader(90), member], session), [40, 50]);
         assert!(groups_of_session(&[leader(500), member], session).is_empty());
+        assert!(groups_of_session(&[process(1, 1, 91), member], session).is_empty());
         let zombie = ProcessStat { state: 'Z', ..member };
         assert!(groups_of_session(&[zombie], session).is_empty());
     }
@@ -156,6 +168,8 @@ mod tests {
         assert_eq!(check(&[process(50, 50, 100), process(51, 50, 101)]), [50, 50]);
         // The leader is gone, a child is left.
         assert_eq!(check(&[process(51, 50, 101)]), [50]);
+        // The PID namespace is younger than the mark.
+        assert!(check(&[process(1, 1, 101), process(51, 50, 102)]).is_empty());
         // The pid belongs to a stranger now, who may have children.
         assert!(check(&[process(50, 50, 900), process(51, 50, 901)]).is_empty());
         assert!(check(&[process(50, 7, 900), process(60, 60, 100)]).is_empty());

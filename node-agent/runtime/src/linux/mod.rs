@@ -15,6 +15,8 @@ pub(crate) mod mirror;
 pub mod mounts;
 pub(crate) mod namespace_pause;
 pub mod namespaces;
+pub(crate) mod oom_kills;
+pub mod oom_score;
 pub(crate) mod orphans;
 pub(crate) mod pid_namespace;
 pub(crate) mod priority;

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bosun_host::Disk;
@@ -10,8 +11,9 @@ use bosun_linux::Readable;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::time::timeout;
 
-use super::cgroups::{ControlGroup, memory_group};
+use super::cgroups::memory_group;
 use super::freezer::Freezer;
+use super::oom_kills;
 use super::proc::{ProcessStat, all_processes, read_proc};
 
 /// How long a command may keep running after its client has disconnected.
@@ -78,7 +80,8 @@ pub(crate) struct WatchedProcess {
     process: Readable,
     /// Its PID while it runs.
     pub(crate) pid: i32,
-    memory: Option<ControlGroup>,
+    /// The directory of its memory control group.
+    memory: Option<PathBuf>,
 }
 
 impl WatchedProcess {
@@ -103,7 +106,7 @@ impl WatchedProcess {
     /// Whether the kernel killed a process of the container because memory ran out. Call this as soon as the
     /// process has exited: the engine then removes the control group, and the answer is `None`.
     pub(crate) fn ran_out_of_memory(&self, disk: &dyn Disk) -> Option<bool> {
-        self.memory.as_ref()?.ran_out_of_memory(disk)
+        Some(oom_kills::in_group(disk, self.memory.as_ref()?)? > 0)
     }
 
     /// Signals it. Succeeds if it has exited. Real-time signals cannot be sent this way.

@@ -1,20 +1,16 @@
 //! Starts one host process. Owns how its command is found, what environment it gets and why a start fails. Runs on a
 //! launcher thread: starting blocks until the new program is loaded.
-//!
-//! Most processes need no code between fork and exec, so the standard library takes its fast way (posix_spawn), whose
-//! cost does not grow with the memory of the agent. A process with a terminal is forked.
 
-use std::ffi::OsStr;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
 use std::sync::Arc;
 
 use bosun_host::{Host, WallTime};
 use bosun_launcher::{find_program, is_program};
-use bosun_linux::before_exec;
+use bosun_linux::Spawn;
 use rustix::fs::FileType;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getuid, kill_process, pidfd_open};
@@ -22,11 +18,11 @@ use rustix::process::{Pid, PidfdFlags, Signal, getuid, kill_process, pidfd_open}
 use super::standard_streams::{FarEnds, Streams};
 use crate::container::ContainerSpec;
 use crate::linux::cgroups::ControlGroup;
-use crate::linux::join_program::UserChange;
 use crate::linux::leftovers::{ProcessMark, SessionMark};
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{process_stat, ticks_since_boot};
-use crate::linux::user::{User, group_of, ids_of, may_change_user, with_groups};
+use crate::linux::process_tree::reap;
+use crate::linux::user::{User, ids_of, may_change_user};
 
 /// The PATH of containers that set none.
 pub const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -118,89 +114,68 @@ pub(super) fn spawn(
             format!("command {name:?} was not found on this node (PATH is {path})")
         })?
     };
-    let mut command = command(spec, &program, group).map_err(|error| explain(name, directory, &error))?;
-    // With a control group, the command changes the user itself.
-    let user = user_to_set(spec).filter(|_| group.is_none());
+    let explain = |error: io::Error| explain(name, directory, &error);
+    // Checked here, because the program that joins control groups would report only an exit code.
+    if group.is_some() && program.as_bytes().starts_with(b"/") && !is_program(&program) {
+        return Err(explain(io::ErrorKind::NotFound.into()));
+    }
+    let user = user_to_set(spec).map(ids_of);
     let groups = groups_to_set(spec);
-    if let (Some(user), []) = (user, groups) {
-        if let Some(uid) = user.uid {
-            command.uid(uid);
-        }
-        if let Some(gid) = group_of(user) {
-            command.gid(gid);
-        }
-    }
-    command
-        .env_clear()
-        .env("PATH", DEFAULT_PATH)
-        .env("HOME", home(spec))
-        .env("HOSTNAME", &spec.hostname)
-        // A shell would set it. Whether the program is started through one depends on its other settings.
-        .env("PWD", directory)
-        .envs(spec.tty.then_some(("TERM", TERMINAL)))
-        .envs(spec.environment.iter().map(|(name, value)| (name, value)))
-        .current_dir(directory);
-    // The leader of a process group cannot create a session (setsid(2)). A session has its own process group anyway.
-    let own_group = (!spec.tty).then_some(0);
-    if let Some(number) = process_group.or(own_group) {
-        command.process_group(number);
-    }
-    streams.connect(&mut command);
-    let before = ticks_since_boot();
-    let spawned = if groups.is_empty() {
-        command.spawn()
-    } else {
-        with_groups(user, groups, || command.spawn())
+    let mut spawn = Spawn {
+        program,
+        arguments: spec.command.clone(),
+        environment: environment(spec, directory),
+        directory: directory.into(),
+        process_group: process_group.and_then(Pid::from_raw),
+        has_terminal: spec.tty,
+        oom_score_adj: spec.oom_score_adj,
+        control_groups: Vec::new(),
+        groups: (user.is_some() || !groups.is_empty()).then(|| groups.to_vec()),
+        user,
     };
-    let mut child = spawned.map_err(|error| explain(name, directory, &error))?;
+    if let Some(group) = group {
+        spawn = group.enclose(spawn);
+    }
+    let streams = streams.into_array().map_err(explain)?;
+    let before = ticks_since_boot();
+    let pid = spawn.start(streams).map_err(explain)?;
     // If no tick has passed since, the process started in that tick. This saves reading /proc in nine of ten starts,
     // which costs a tenth of starting `true`.
     let start_ticks = Some(before).filter(|before| *before == ticks_since_boot());
-    let pid = Pid::from_child(&child);
     Ok(Spawned {
         pid,
-        pidfd: watchable(&mut child, pid)?,
+        pidfd: watchable(pid)?,
         start_ticks,
     })
 }
 
 /// A descriptor that reports the exit of a process. If there is none, nothing would notice the exit, so the process is
 /// killed.
-fn watchable(child: &mut Child, pid: Pid) -> Result<OwnedFd, String> {
+fn watchable(pid: Pid) -> Result<OwnedFd, String> {
     pidfd_open(pid, PidfdFlags::empty()).map_err(|error| {
         let killed = kill_process(pid, Signal::KILL);
-        let reaped = child.wait();
+        let reaped = reap(pid);
         tracing::debug!(?killed, ?reaped, "killed a process that cannot be watched");
         format!("cannot watch the process: {error}")
     })
 }
 
-/// The command itself, without its sandbox.
-fn command(spec: &ContainerSpec, program: &OsStr, group: Option<&ControlGroup>) -> io::Result<Command> {
-    let arguments = &spec.command[1..];
-    if group.is_none() && !spec.tty {
-        let mut command = Command::new(program);
-        command.arg0(&spec.command[0]).args(arguments);
-        return Ok(command);
-    }
-    // Checked here, because the program that joins control groups would report only an exit code.
-    if program.as_bytes().starts_with(b"/") && !is_program(program) {
-        return Err(io::ErrorKind::NotFound.into());
-    }
-    let user = user_to_set(spec).map(ids_of).map(|(uid, gid)| UserChange {
-        uid,
-        gid,
-        clears_groups: groups_to_set(spec).is_empty(),
-    });
-    let mut command = match group {
-        Some(group) => group.command(program, user)?,
-        None => Command::new(program),
-    };
-    command.args(arguments);
-    if spec.tty {
-        before_exec::take_terminal(&mut command);
-    }
-    Ok(command)
+/// If a name occurs twice, the later value wins.
+fn environment(spec: &ContainerSpec, directory: &str) -> BTreeMap<OsString, OsString> {
+    let defaults = [
+        ("PATH", DEFAULT_PATH),
+        ("HOME", home(spec)),
+        ("HOSTNAME", spec.hostname.as_str()),
+        // A shell would set it. Whether the program is started through one depends on its other settings.
+        ("PWD", directory),
+    ];
+    let defaults = defaults.into_iter().chain(spec.tty.then_some(("TERM", TERMINAL)));
+    let defaults = defaults.map(|(name, value)| (OsString::from(name), OsString::from(value)));
+    let of_spec = spec
+        .environment
+        .iter()
+        .map(|(name, value)| (OsString::from(name), value.clone()));
+    defaults.chain(of_spec).collect()
 }
 
 /// The user to change to. An agent that may not change its user runs only containers of its own user, and must not even

@@ -18,7 +18,7 @@ mod monitor;
 mod name_mounts;
 mod pause;
 mod pod_network;
-mod recovery;
+pub(crate) mod recovery;
 mod standard_streams;
 pub mod tether;
 
@@ -46,15 +46,16 @@ use crate::fence::{Fence, LeaseTerms};
 use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::journal::Journal;
 use crate::lease_enforcement::{self, LeaseDeadline};
-use crate::linux::cgroups::{Cgroups, ControlGroup};
+use crate::linux::cgroups::{Cgroups, ControlGroup, memory_group};
 use crate::linux::freezer::Freezer;
 use crate::linux::leftovers::{ProcessMark, SessionMark};
 use crate::linux::namespace_pause::NamespacePause;
+use crate::linux::oom_kills::SharedOomKills;
 use crate::linux::orphans::{self, AwaitedChildren};
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{boot_id, process_stat};
 use crate::linux::usage::{Usage, measure};
-use crate::linux::{escaped_processes, ignored_signals};
+use crate::linux::{escaped_processes, ignored_signals, oom_score};
 use crate::logs::writer::LogProgress;
 use crate::logs::{self, Follow, LogRequest, LogStream, run_path};
 use crate::prepare::{Preparation, PrepareError, Prepared};
@@ -93,6 +94,8 @@ struct Recovered {
     /// The identity of the data directory.
     owner: String,
     cgroups: Cgroups,
+    /// Of the containers that have no memory control group of their own.
+    oom_kills: SharedOomKills,
     isolation: Isolation,
     images: Images,
 }
@@ -269,10 +272,13 @@ impl Runtime for ProcessRuntime {
         shared.runs.report_to(journal, events)?;
         let isolation = Isolation::find(host);
         let (mounts_volumes, cannot_pause) = (isolation.mounts_volumes(), isolation.init.is_none());
+        let missing_controllers = cgroups.missing_controllers();
+        let own_group = memory_group(&*host.disk, getpid().as_raw_nonzero().get());
         let recovered = Recovered {
             launchers,
             owner,
             cgroups,
+            oom_kills: SharedOomKills::watch(Arc::clone(&host.disk), own_group),
             isolation,
             images: Images::new(host, directory, shared.launcher.clone()),
         };
@@ -287,6 +293,7 @@ impl Runtime for ProcessRuntime {
             builtin_images: None,
             mounts_volumes,
             cannot_pause,
+            missing_controllers,
             inventory,
         })
     }
@@ -304,6 +311,7 @@ impl Runtime for ProcessRuntime {
 
     fn start(&self, mut spec: ContainerSpec) {
         let shared = Arc::clone(&self.shared);
+        spec.oom_score_adj = oom_score::for_container(&*shared.host.disk, spec.oom_score_adj);
         // Nothing escapes from the PID namespace of an image.
         if spec.root.is_none() || spec.host_pid {
             spec.environment.push((

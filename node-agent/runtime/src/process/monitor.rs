@@ -2,9 +2,11 @@
 //! what is left in its process group, and reaps it.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::Disk;
@@ -16,6 +18,7 @@ use rustix::process::{
     Pid, Signal, WaitOptions, WaitStatus, kill_process_group, test_kill_process_group, waitpid,
 };
 use tokio::net::unix::pipe;
+use tokio::sync::mpsc;
 use tokio::task::consume_budget;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -25,7 +28,7 @@ use super::lifecycle::StartedContainer;
 use super::standard_streams::{feed, receiver};
 use super::{ProcessContainer, Shared, background};
 use crate::container::{ContainerId, StopSignal};
-use crate::exit::Ended;
+use crate::exit::{Ended, KILLED};
 use crate::linux::cgroups::ControlGroup;
 use crate::linux::escaped_processes::kill_marked;
 use crate::linux::freezer::Freezer;
@@ -38,7 +41,7 @@ use crate::logs::writer::LogWriter;
 use crate::logs::{self, run_path};
 use crate::mount::TerminationMessage;
 use crate::run_table::Running;
-use crate::streams::ExecOutput;
+use crate::streams::{ExecInput, ExecOutput};
 use crate::termination_message;
 
 /// How long to read output after the exit, if a process outside the group keeps the pipe open.
@@ -223,20 +226,17 @@ pub(super) async fn monitor(
         outcome = pipes.follow(shared, &mut output, &clients, waiting).await;
         Ok::<_, io::Error>(pipes)
     };
-    let feeding = async {
-        match input {
-            Some(input) => feed(streams.stdin, input).await,
-            None => std::future::pending().await,
-        }
-    };
     let pipes = tokio::select! {
         pipes = watched => pipes,
-        never = feeding => match never {},
+        never = feed_if_attachable(streams.stdin, input) => match never {},
     };
     if let Err(error) = &pipes {
         tracing::error!(container = %id, %error, "cannot watch a process; killing it");
     }
     let (status, running) = end_all(shared, id, pid, pid_namespace).await;
+    let is_signalled = running
+        .as_ref()
+        .is_some_and(|it| it.container.is_signalled.load(Ordering::SeqCst));
     let (expiry, freezer) = running.map_or((None, None), |it| (it.fence.expiry(), it.container.freezer));
     let finished_at = shared.host.clock.wall();
     if let Ok(mut pipes) = pipes
@@ -247,7 +247,11 @@ pub(super) async fn monitor(
     let closed = output.close(shared.host.clock.wall());
     let mut ended = ended(status, mark.started_at, finished_at);
     ended.silent = closed.silent;
-    end_groups(&*shared.host.disk, group, freezer, &mut ended).await;
+    let is_killed_from_outside = ended.exit_code == KILLED && !is_signalled;
+    if ended.exit_code != 0 && shared.ran_out_of_memory(group.as_ref(), is_killed_from_outside) {
+        "OOMKilled".clone_into(&mut ended.reason);
+    }
+    end_groups(&*shared.host.disk, group, freezer).await;
     clients.end(ended.exit_code);
     let message = shared
         .termination_message(id, &termination_message, ended.exit_code != 0)
@@ -266,17 +270,16 @@ pub(super) async fn monitor(
     ended
 }
 
-/// Notes in `ended` if memory ran out, and removes the control groups of a container.
-async fn end_groups(
-    disk: &dyn Disk,
-    limits: Option<ControlGroup>,
-    freezer: Option<Freezer>,
-    ended: &mut Ended,
-) {
+async fn feed_if_attachable(stdin: Option<OwnedFd>, input: Option<mpsc::Receiver<ExecInput>>) -> Infallible {
+    match input {
+        Some(input) => feed(stdin, input).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Removes the control groups of a container.
+async fn end_groups(disk: &dyn Disk, limits: Option<ControlGroup>, freezer: Option<Freezer>) {
     if let Some(group) = limits {
-        if ended.exit_code != 0 && group.ran_out_of_memory(disk) == Some(true) {
-            "OOMKilled".clone_into(&mut ended.reason);
-        }
         group.end(disk).await;
     }
     if let Some(freezer) = freezer {
@@ -285,6 +288,19 @@ async fn end_groups(
 }
 
 impl Shared {
+    /// Whether a container has failed for lack of memory. Only a memory control group of its own tells that for certain.
+    fn ran_out_of_memory(&self, group: Option<&ControlGroup>, is_killed_from_outside: bool) -> bool {
+        let disk = &*self.host.disk;
+        if let Some(known) = group.and_then(|group| group.ran_out_of_memory(disk)) {
+            return known;
+        }
+        is_killed_from_outside
+            && self
+                .recovered
+                .get()
+                .is_some_and(|it| it.oom_kills.has_recent_kill(disk))
+    }
+
     async fn termination_message(
         &self,
         id: &ContainerId,

@@ -11,6 +11,7 @@ use crate::exit::Ended;
 use crate::journal::{Journal, PreviousWriter, RunRecord};
 use crate::linux::escaped_processes;
 use crate::linux::leftovers::kill_leftovers;
+use crate::logs::pod_directory;
 
 /// The message of a container that ran when its supervisor exited.
 const LOST: &str = "the supervisor exited while the container ran; the rest of the container was killed";
@@ -48,10 +49,20 @@ pub(super) async fn recover(
     if previous_writer.same_boot {
         let sessions: Vec<_> = previous_writer.session.into_iter().collect();
         kill_leftovers(&*host.disk, &marks, &sessions).await;
-        escaped_processes::kill_of_previous_run(&*host.disk, logs_root).await;
+        kill_escaped(host, journal, logs_root).await;
     }
     Inventory {
         containers,
         finished: content.finished,
     }
+}
+
+/// Kills the processes that have left the containers in the journal. `logs_root` alone does not identify them: a node in another
+/// mount namespace may have the same path.
+pub(crate) async fn kill_escaped(host: &Host, journal: &Journal, logs_root: &Path) {
+    let pod_uids = journal.content().pods.into_keys();
+    let directories = pod_uids
+        .map(|pod_uid| pod_directory(logs_root, &pod_uid))
+        .collect();
+    escaped_processes::kill_of_previous_run(&*host.disk, &directories).await;
 }

@@ -258,6 +258,7 @@ impl Runtime for SupervisedRuntime {
             builtin_images: shared.kind.builtin_images(),
             mounts_volumes: connection.mounts_volumes,
             cannot_pause: connection.cannot_pause,
+            missing_controllers: connection.missing_controllers.clone(),
             inventory: connection.inventory.clone(),
         };
         for (id, state) in &recovery.inventory.containers {

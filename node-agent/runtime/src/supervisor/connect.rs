@@ -42,6 +42,8 @@ pub(super) struct SupervisorConnection {
     pub(super) mounts_volumes: bool,
     /// [`crate::Recovery::cannot_pause`]
     pub(super) cannot_pause: bool,
+    /// [`crate::Recovery::missing_controllers`]
+    pub(super) missing_controllers: Vec<String>,
     /// The containers that it has.
     pub(super) inventory: Inventory,
 }
@@ -137,6 +139,7 @@ async fn greet(
         runtime,
         mounts_volumes,
         cannot_pause,
+        missing_controllers,
     } = stream.get().await?.ok_or_else(closed)?;
     if protocol != PROTOCOL || abilities < ABILITIES_MIN {
         return Ok(Err(RuntimeError::ForeignSupervisor { pid, version }));
@@ -155,6 +158,7 @@ async fn greet(
                     runtime,
                     mounts_volumes,
                     cannot_pause,
+                    missing_controllers,
                     inventory,
                 }));
             }

@@ -45,7 +45,7 @@ pub use self::process::{enter_user_namespace, own_command, own_program, serve_ki
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 13;
+const ABILITIES: u32 = 14;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.

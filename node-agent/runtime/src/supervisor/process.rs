@@ -24,7 +24,9 @@ use crate::containerd::Containerd;
 use crate::docker::Docker;
 use crate::engine::EngineRuntime;
 use crate::error::RuntimeError;
-use crate::linux::{escaped_processes, user_namespace};
+use crate::journal::Journal;
+use crate::linux::user_namespace;
+use crate::process::recovery::kill_escaped;
 use crate::process::{OWN_PROGRAM, ProcessRuntime};
 use crate::selection::RuntimeKind;
 
@@ -171,8 +173,11 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
     let enters_namespace = !kind.is_engine() && user_namespace::is_needed();
     // The next supervisor cannot do this: leftover processes are found by their environment, which is not readable from
     // another user namespace.
-    if enters_namespace && let Ok(_no_supervisor_runs) = host.disk.lock(&lock_path(&directory)) {
-        escaped_processes::kill_of_previous_run(&*host.disk, &directory.join("logs")).await;
+    if enters_namespace
+        && let Ok(_no_supervisor_runs) = host.disk.lock(&lock_path(&directory))
+        && let Ok((journal, _)) = Journal::read(host, &directory.join("containers.journal"), "")
+    {
+        kill_escaped(host, &journal, &directory.join("logs")).await;
     }
     let option = enters_namespace.then_some(USER_NAMESPACE);
     let started = start_program(host, &directory, kind, option).await;

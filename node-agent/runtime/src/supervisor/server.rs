@@ -167,6 +167,7 @@ fn welcome(recovery: Recovery) -> Welcome {
         runtime: recovery.version,
         mounts_volumes: recovery.mounts_volumes,
         cannot_pause: recovery.cannot_pause,
+        missing_controllers: recovery.missing_controllers,
     }
 }
 

@@ -266,6 +266,33 @@ async fn a_restarted_supervisor_keeps_exits_and_output_and_kills_the_rest() {
     assert_eq!(again.output("done", false).await, "");
 }
 
+/// A node in another mount namespace may have the same path for its data directory.
+#[tokio::test]
+async fn a_restarted_supervisor_kills_only_the_escaped_processes_of_its_own_pods() {
+    use std::io::{Read, Write};
+    use std::process::{Command, Stdio};
+
+    let mut rig = rig().await;
+    rig.idle("own").await;
+    let echoes = |cat: &mut std::process::Child| {
+        cat.stdin.as_mut().unwrap().write_all(b"x").is_ok()
+            && cat.stdout.as_mut().unwrap().read_exact(&mut [0]).is_ok()
+    };
+    let mut cats = ["own", "foreign"].map(|pod| {
+        let mark = rig.path().join(format!("logs/{pod}/main.0.log"));
+        let mut cat = Command::new("cat");
+        cat.env("BOSUN_OUTPUT", mark)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        cat.spawn().unwrap()
+    });
+    assert_eq!(cats.each_mut().map(echoes), [true, true]);
+    rig.runtime = None;
+    rig.supervisor.kill();
+    let _again = rig_of(rig.supervisor.clone(), Lifetime::TheirOwn).await;
+    assert_eq!(cats.each_mut().map(echoes), [false, true]);
+}
+
 #[tokio::test]
 async fn the_previous_run_can_be_read_after_a_restart() {
     let mut rig = rig().await;

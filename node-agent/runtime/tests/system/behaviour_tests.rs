@@ -27,6 +27,7 @@ macro_rules! privileged_checks {
         checks!($rig;
             pause_tests::a_process_without_a_pid_namespace_is_killed_and_says_why,
             container_tests::too_much_memory_ends_a_container,
+            container_tests::a_container_and_its_commands_start_with_its_oom_score,
             container_tests::a_container_cannot_fork_without_end,
             container_tests::environment_directory_user_and_host_name_are_set,
             container_tests::volumes_are_shared_and_may_be_read_only,

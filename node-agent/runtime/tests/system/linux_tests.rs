@@ -1,19 +1,19 @@
 //! The parts of `bosun_runtime::linux` that need privileges: init processes, namespaces, programs in memory, and changes of the user.
 
-use std::ffi::OsStr;
 use std::io::pipe;
 use std::process::Command;
 use std::sync::Arc;
 
 use bosun_host::Host;
+use bosun_linux::Spawn;
 use bosun_runtime::User;
 use bosun_runtime::linux::init_process::{InitProcess, InitProgram};
-use bosun_runtime::linux::join_program::{Join, JoinProgram, UserChange};
+use bosun_runtime::linux::join_program::JoinProgram;
 use bosun_runtime::linux::memfd::executable;
 use bosun_runtime::linux::namespaces::{OwnNamespaces, enter_new, on_own_thread};
 use bosun_runtime::linux::proc::read_proc;
-use bosun_runtime::linux::user::with_groups;
 use bosun_runtime_testing::machine::{require_namespaces, require_root};
+use rustix::process::{WaitOptions, waitpid};
 use rustix::thread::UnshareFlags;
 
 /// Starts init in new namespaces. Returns its status in /proc.
@@ -114,39 +114,62 @@ fn that_holds_where_files_in_memory_are_not_executable_by_default() {
     );
 }
 
-/// The output of `words`, or `None` if they did not start or failed.
-fn output(join: &Join, joiner: Option<&JoinProgram>, words: &[&str]) -> Option<String> {
-    let mut command = join.command(joiner, OsStr::new(words[0])).ok()?;
-    let output = command.args(&words[1..]).env("A", "b c").output().ok()?;
-    output
-        .status
-        .success()
-        .then(|| String::from_utf8(output.stdout).unwrap())
+fn shell(script: &str) -> Spawn {
+    Spawn {
+        program: "/bin/sh".into(),
+        arguments: ["sh", "-c", script, "x y", "--"].map(Into::into).to_vec(),
+        environment: [("A".into(), "b c".into())].into(),
+        directory: "/".into(),
+        ..Spawn::default()
+    }
+}
+
+/// Compares the output, with and without the program that joins control groups. A process that does not start has none.
+fn check_output(spawn: &Spawn, expected: &str) {
+    let joiner = JoinProgram::find().expect("programs in memory can be executed");
+    for spawn in [spawn.clone(), joiner.wrap(spawn.clone())] {
+        let (output, stdout) = pipe().unwrap();
+        let (stdin, stderr) = pipe().unwrap();
+        if let Ok(pid) = spawn.start([stdin.into(), stdout.into(), stderr.into()]) {
+            // The supervisor of another test may reap it first.
+            waitpid(Some(pid), WaitOptions::empty()).unwrap_or_default();
+        }
+        assert_eq!(std::io::read_to_string(output).unwrap(), expected, "{spawn:?}");
+    }
 }
 
 #[test]
-fn the_program_runs_only_after_the_user_has_changed() {
+fn the_program_runs_only_after_all_groups_are_joined() {
+    let files = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+    let mut spawn = shell(r#"echo "$0|$1|$A"; cat $2 $3; : >$2 >$3"#);
+    for file in &files {
+        spawn.arguments.push(file.path().into());
+        spawn.control_groups.push(file.path().into());
+    }
+    check_output(&spawn, "x y|--|b c\n00");
+    for unusable in ["/no/group", "/dev/full"] {
+        spawn.control_groups[1] = unusable.into();
+        check_output(&spawn, "");
+    }
+}
+
+#[test]
+fn the_program_runs_only_after_its_score_and_user_have_changed() {
     require_root();
     // Only the owner may write to this file, as with a control group.
     let file = tempfile::NamedTempFile::new().unwrap();
-    for joiner in [
-        None,
-        Some(JoinProgram::find().expect("programs in memory can be executed")),
+    for (uid, groups, expected) in [
+        (1234, vec![], "1234\n5678\n1000\n"),
+        (1234, vec![42], "1234\n5678 42\n1000\n"),
+        (u32::MAX, vec![], ""),
     ] {
-        let ids = |uid, clears_groups| {
-            let join = Join {
-                files: vec![file.path().to_owned()],
-                user: Some(UserChange {
-                    uid,
-                    gid: 5678,
-                    clears_groups,
-                }),
-            };
-            let words = ["/bin/sh", "-c", "id -u; id -G"];
-            with_groups(None, &[42], || Ok(output(&join, joiner.as_ref(), &words))).unwrap()
+        let spawn = Spawn {
+            control_groups: vec![file.path().into()],
+            user: Some((uid, 5678)),
+            groups: Some(groups),
+            oom_score_adj: 1000,
+            ..shell("id -u; id -G; cat /proc/self/oom_score_adj")
         };
-        assert_eq!(ids(1234, true).unwrap(), "1234\n5678\n");
-        assert_eq!(ids(1234, false).unwrap(), "1234\n5678 42\n");
-        assert_eq!(ids(u32::MAX, true), None);
+        check_output(&spawn, expected);
     }
 }

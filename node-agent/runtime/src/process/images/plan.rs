@@ -88,6 +88,7 @@ pub(super) fn process(spec: &ContainerSpec) -> Process {
         },
         no_new_privileges: security.no_new_privileges,
         seccomp: security.seccomp == Seccomp::RuntimeDefault && !security.privileged,
+        oom_score_adj: spec.oom_score_adj,
         stdin: spec.stdin,
         tty: spec.tty,
     }

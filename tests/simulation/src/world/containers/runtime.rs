@@ -178,6 +178,7 @@ impl Runtime for PlayedRuntime {
             builtin_images: self.images,
             mounts_volumes: true,
             cannot_pause: false,
+            missing_controllers: Vec::new(),
             inventory,
         })
     }

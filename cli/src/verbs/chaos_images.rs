@@ -18,8 +18,29 @@ use std::path::Path;
 /// An image that a pod of the manifests may get.
 struct Wanted {
     request: Request,
-    /// Without the image, the pod is a host process.
-    is_optional: bool,
+    fallback: HostFallback,
+}
+
+/// After which failed pulls a pod is a host process. The strictest comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum HostFallback {
+    Never,
+    /// The pod has `args` without `command`, so a registry in trouble must not choose its program.
+    IfAbsent,
+    Always,
+}
+
+impl HostFallback {
+    fn applies_to(self, error: &ImageError) -> bool {
+        match self {
+            Self::Never => false,
+            Self::IfAbsent => matches!(
+                error,
+                ImageError::NotPresent | ImageError::Pull { is_absent: true, .. }
+            ),
+            Self::Always => true,
+        }
+    }
 }
 
 /// Returns a lock for each image, which keeps the nodes from collecting it.
@@ -43,7 +64,7 @@ pub(super) async fn pull(
     let mut locks = Vec::new();
     for Wanted {
         mut request,
-        is_optional,
+        fallback,
     } in wanted(&objects, runtime, Path::is_file)
     {
         let store = store.context("there is no place for images: set HOME or --image-dir")?;
@@ -68,7 +89,7 @@ pub(super) async fn pull(
                 lock.lock_shared()?;
                 locks.push(lock);
             }
-            Err(error) if is_optional => context.terminal.warning(&format!(
+            Err(error) if fallback.applies_to(&error) => context.terminal.warning(&format!(
                 "cannot pull image {name:?}, so its pods are host processes: {error}"
             )),
             Err(error) => bail!("cannot pull image {name:?}: {error}"),
@@ -110,9 +131,12 @@ fn wanted(objects: &[Object], runtime: NodeRuntime, is_file: impl Fn(&Path) -> b
         let namespace = &object.metadata().namespace;
         let containers = || spec.init_containers.iter().chain(&spec.containers);
         let gets_image = ImageNeed::of(spec, isolated.contains(&namespace)).gets_image(runtime);
-        if !gets_image.unwrap_or_else(|| containers().any(|container| lacks_program(container, &is_file))) {
-            continue;
-        }
+        let fallback = match gets_image {
+            Some(true) => HostFallback::Never,
+            None if containers().any(|container| container.command.is_empty()) => HostFallback::IfAbsent,
+            None if containers().any(|container| lacks_program(container, &is_file)) => HostFallback::Always,
+            Some(false) | None => continue,
+        };
         let pod = Pod {
             metadata: Some(object.metadata().clone()),
             spec: Some(spec.clone().into()),
@@ -125,10 +149,9 @@ fn wanted(objects: &[Object], runtime: NodeRuntime, is_file: impl Fn(&Path) -> b
                 policy: bosun_node_agent::pod::images::pull_policy(container),
                 credentials: pull_secrets::find(&pod, &container.image, &settings).credentials,
             };
-            let is_optional = gets_image.is_none();
             match all.iter_mut().find(|earlier| earlier.request == request) {
-                Some(earlier) => earlier.is_optional &= is_optional,
-                None => all.push(Wanted { request, is_optional }),
+                Some(earlier) => earlier.fallback = earlier.fallback.min(fallback),
+                None => all.push(Wanted { request, fallback }),
             }
         }
     }

@@ -125,7 +125,7 @@ pub enum ImageError {
         problem: String,
         /// [`PullPolicy::IfMissing`] would have succeeded.
         is_on_node: bool,
-        /// There is no such image to be had: the node lacks it, and is offline, may ask no registry, or each registry denies having
+        /// No registry has the image for this node: the node is offline, may ask no registry, or each registry denies having
         /// it. False for a failure that may pass, such as a timeout, a refused connection, 429 or 5xx.
         is_absent: bool,
     },

@@ -24,6 +24,8 @@ pub struct Preparation {
     pub credentials: Vec<Credential>,
     /// The sandbox of its pod.
     pub sandbox: SandboxSpec,
+    /// Create no sandbox, because the pod may yet become a host process. Never set for an engine.
+    pub image_only: bool,
 }
 
 impl Preparation {
@@ -137,6 +139,8 @@ pub struct Prepared {
     pub image_id: String,
     /// The user in the image's configuration; often empty.
     pub image_user: String,
+    /// The image has an entrypoint. Engines leave this false.
+    pub has_entrypoint: bool,
     /// How long it took to pull the image, if it was pulled.
     pub pulled_in: Option<Duration>,
     /// The sysctls that the pod runs without, each with the reason.
@@ -148,6 +152,9 @@ pub struct Prepared {
 pub enum PrepareError {
     /// The image is not on the node and must not be pulled.
     NoImage,
+    /// There is no such image to be had: the node is offline or cannot run images, or the registry denies having the image. Engines
+    /// report [`Self::Pull`] instead.
+    Absent(String),
     /// The image cannot be pulled.
     Pull(String),
     /// Another problem, which may be temporary.
@@ -155,13 +162,23 @@ pub enum PrepareError {
 }
 
 impl PrepareError {
-    /// A failed pull. If the node has the image nevertheless, such as one that was built there, the message says how to use it.
+    /// A failed pull.
     pub(crate) fn failed_pull(problem: String, is_on_node: bool) -> Self {
-        Self::Pull(if is_on_node {
-            format!("{problem}; the node has this image, and imagePullPolicy: IfNotPresent uses it")
-        } else {
-            problem
-        })
+        Self::Pull(with_policy_hint(problem, is_on_node))
+    }
+
+    /// A pull that has found no image.
+    pub(crate) fn absent(problem: String, is_on_node: bool) -> Self {
+        Self::Absent(with_policy_hint(problem, is_on_node))
+    }
+}
+
+/// If the node has the image nevertheless, such as one that was built there, the message says how to use it.
+fn with_policy_hint(problem: String, is_on_node: bool) -> String {
+    if is_on_node {
+        format!("{problem}; the node has this image, and imagePullPolicy: IfNotPresent uses it")
+    } else {
+        problem
     }
 }
 

@@ -23,7 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
-use bosun_proto::Resource as _;
+use bosun_proto::Resource;
 use bosun_proto::node::{EventReport, OpenArchive, OpenDialogue, OpenLogs, WantedImages};
 use bosun_proto::node_loss::STOPPING_PODS;
 use bosun_runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
@@ -404,7 +404,8 @@ impl<R: Runtime> Agent<R> {
     }
 
     /// No pod has to advance: one that lacks its image tries again by itself.
-    fn handle_images(&self, wanted: WantedImages) -> BTreeSet<Arc<str>> {
+    fn handle_images(&mut self, wanted: WantedImages) -> BTreeSet<Arc<str>> {
+        self.node.loaded_images = wanted.loaded.iter().map(Resource::key).collect();
         if let Some(images) = &self.container_tasks.images {
             images.receive(wanted);
         }

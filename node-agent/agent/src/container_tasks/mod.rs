@@ -336,12 +336,17 @@ async fn prepare<R: Runtime>(
     let must_pull = match &found {
         Ok(_) => preparation.pull == PullPolicy::Always,
         Err(PrepareError::NoImage) => preparation.pull != PullPolicy::Never,
-        Err(PrepareError::Pull(_) | PrepareError::Other(_)) => false,
+        Err(PrepareError::Absent(_) | PrepareError::Pull(_) | PrepareError::Other(_)) => false,
     };
     if !must_pull {
         return found;
     }
-    report_if_slow(runtime.prepare(preparation), PULL_TOLD, report_pull).await
+    let image_only = preparation.image_only;
+    match report_if_slow(runtime.prepare(preparation), PULL_TOLD, report_pull).await {
+        // The node's copy still tells whether the image has an entrypoint.
+        Err(PrepareError::Absent(_)) if image_only && found.is_ok() => found,
+        pulled => pulled,
+    }
 }
 
 #[cfg(test)]

@@ -153,6 +153,7 @@ pub(crate) fn facts(
             .to_owned(),
         has_images,
         builtin_images: runtime.builtin_images,
+        loaded_images: Default::default(),
         mounts_volumes: runtime.mounts_volumes,
         volumes: std::path::absolute(&config.data_directory)
             .unwrap_or_else(|_| config.data_directory.clone())

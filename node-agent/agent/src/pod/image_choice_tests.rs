@@ -11,6 +11,7 @@ use crate::pod::status::status;
 use crate::pod::testing::{Life, at, container, life};
 
 const COMMAND: &str = r#""image": "i", "command": ["run"]"#;
+const ARGS: &str = r#""image": "i", "args": ["run"]"#;
 const IMAGE_CLASS: &str = r#", "runtimeClassName": "bosun-image""#;
 const HOST_CLASS: &str = r#", "runtimeClassName": "bosun-host""#;
 
@@ -52,11 +53,11 @@ impl Life {
     }
 
     fn pull_fails(&mut self, name: &str) -> String {
-        self.record.prepared(
-            &self.id(name),
-            Err(PrepareError::Pull("offline".to_owned())),
-            at(self.now),
-        );
+        self.pulled(name, Err(PrepareError::Pull("offline".to_owned())))
+    }
+
+    fn pulled(&mut self, name: &str, result: Result<Prepared, PrepareError>) -> String {
+        self.record.prepared(&self.id(name), result, at(self.now));
         self.turn()
     }
 
@@ -90,7 +91,7 @@ fn the_first_rule_that_fits_decides() {
         (r#""command": ["run"]"#, "", "start a/0", None),
         (r#""image": "i""#, "", no_command, None),
         (r#""image": "i", "args": ["--port"]"#, "", no_command, None),
-        (r#""image": "i", "args": ["run"]"#, "", "search", by_default),
+        (ARGS, "", "search", by_default),
         (COMMAND, "", "search", by_default),
     ] {
         assert_eq!(on(Some(IfNeeded), of_container, of_pod).turn(), mixed);
@@ -116,6 +117,106 @@ fn a_failing_host_process_is_told_once_how_to_get_its_image() {
         ADVICE
     );
     assert_eq!(life.record.advise_image(&life.node, at(0)), None);
+}
+
+#[test]
+fn an_image_that_was_loaded_for_the_namespace_is_used_unless_the_pod_has_begun() {
+    for (namespace, of_pod, expected) in [
+        ("n", "", "prepare a/0: True LoadedImage"),
+        ("n", HOST_CLASS, "start a/0: False RuntimeClass"),
+        ("other", "", "search"),
+    ] {
+        let mut life = on(Some(IfNeeded), COMMAND, of_pod);
+        life.node
+            .loaded_images
+            .insert(loaded_key(namespace, "docker.io/library/i:latest"));
+        assert_eq!(life.turn(), expected);
+    }
+    for (held, expected) in [(true, ": True LoadedImage"), (false, ": False HostCommand")] {
+        let mut life = on(Some(IfNeeded), COMMAND, "");
+        life.turn();
+        life.record.held = held;
+        life.searched(None);
+        life.node.loaded_images.insert(loaded_key("n", "i"));
+        assert_eq!(life.turn(), expected);
+    }
+}
+
+fn with_entrypoint() -> Prepared {
+    Prepared {
+        has_entrypoint: true,
+        ..Prepared::default()
+    }
+}
+
+fn absent() -> PrepareError {
+    PrepareError::Absent("404".to_owned())
+}
+
+#[test]
+fn args_go_to_an_entrypoint_and_the_choice_outlasts_restarts() {
+    for (result, step, choice) in [
+        (Ok(with_entrypoint()), "prepare", "True NoCommand"),
+        (Ok(Prepared::default()), "start", "False HostCommand"),
+        (Err(absent()), "start", "False ImageUnavailable"),
+        (Err(PrepareError::NoImage), "start", "False ImageUnavailable"),
+    ] {
+        let mut life = on(Some(IfNeeded), ARGS, "");
+        life.turn();
+        assert_eq!(life.searched(None), "inspect a/0");
+        assert_eq!(life.pulled("a", result), format!("{step} a/0: {choice}"));
+        life.pulled("a", Ok(with_entrypoint()));
+        life.started("a");
+        let found = [(life.id("a"), RunState::Running { started_at: at(0) })];
+        life.record = new_record(life.stored(), &found, at(0));
+        life.turn();
+        let at_once = life.ended("a", 1);
+        assert_eq!(at_once + &life.at(600).turn(), format!("{step} a/1: {choice}"));
+    }
+}
+
+#[test]
+fn a_registry_in_trouble_never_chooses_the_program_for_args() {
+    for (lacking, step) in [(None, "inspect a/0"), (Some("a"), "prepare a/0")] {
+        let mut life = on(Some(IfNeeded), ARGS, "");
+        life.turn();
+        assert_eq!(life.searched(lacking), step);
+        assert_eq!(life.pulled("a", Err(PrepareError::Pull("429".to_owned()))), "");
+        let waiting = life.container_status("a").state.unwrap().waiting.unwrap();
+        assert!(waiting.message.ends_with("bosun-host"), "{waiting:?}");
+        assert_eq!(life.at(600).turn(), step);
+    }
+}
+
+#[test]
+fn no_container_starts_before_all_images_with_args_are_inspected() {
+    let apps = ["a", "b"].map(|name| format!(r#"{{"name": "{name}", {ARGS}}}"#));
+    for (of_b, expected) in [
+        (with_entrypoint(), "prepare init/0: True NoCommand"),
+        (Prepared::default(), "start init/0: False ImageUnavailable"),
+    ] {
+        let mut life = life("Never", &[container("init")], &apps, "");
+        life.node.builtin_images = Some(IfNeeded);
+        life.turn();
+        assert_eq!(life.searched(None), "inspect a/0");
+        assert_eq!(life.pulled("a", Err(absent())), "inspect b/0");
+        assert_eq!(life.pulled("b", Ok(of_b)), expected);
+    }
+}
+
+#[test]
+fn a_level_that_comes_during_the_inspection_keeps_the_pod_off_the_host() {
+    for (result, expected) in [
+        (Ok(Prepared::default()), "prepare a/0: True PodSecurity"),
+        (Err(absent()), ""),
+    ] {
+        let mut life = on(Some(IfNeeded), ARGS, "");
+        life.turn();
+        life.searched(None);
+        life.set_level();
+        life.turn();
+        assert_eq!(life.pulled("a", result), expected);
+    }
 }
 
 fn lacking_second_program() -> Life {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bosun_host::WallTime;
 use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Pod};
-use bosun_proto::pod_runtime::PULLING;
+use bosun_proto::pod_runtime::{HOST_CLASS, PULLING};
 use bosun_runtime::{ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec};
 use chrono::TimeDelta;
 
@@ -61,6 +61,7 @@ pub(super) fn prepare(record: &mut PodRecord, index: usize, node: &NodeFacts, ad
         pull: pull_policy(spec),
         credentials: found.credentials,
         sandbox: sandbox(&record.pod, node),
+        image_only: record.inspected_container().is_some(),
     };
     record.containers[index].run_image = run_image;
     record.containers[index].state = ContainerState::Preparing;
@@ -169,22 +170,39 @@ impl PodRecord {
         }
         let image = self.containers[index].run_image.clone();
         self.containers[index].progress.pulled_bytes = None;
-        let (reason, message, wait) = match result {
-            Ok(prepared) => return self.take_prepared(index, prepared, &image),
+        let is_absent = matches!(result, Err(PrepareError::NoImage | PrepareError::Absent(_)));
+        let (reason, mut message, wait) = match result {
+            Ok(prepared) => {
+                let note = prepared.pulled_in.map(|time| pulled(&image, time));
+                if self.inspected_container().is_some() {
+                    self.image_inspected(index, &prepared, now);
+                } else {
+                    self.take_prepared(index, prepared);
+                }
+                return note;
+            }
             Err(PrepareError::Other(problem)) => (CONTAINER_CREATING, problem, RETRY_AFTER),
             Err(PrepareError::NoImage) => {
                 let message = format!("image {image:?} is not on the node, and imagePullPolicy is Never");
                 let wait = self.containers[index].pull_failed();
                 ("ErrImageNeverPull", message, wait)
             }
-            Err(PrepareError::Pull(problem)) => {
+            Err(PrepareError::Absent(problem) | PrepareError::Pull(problem)) => {
                 let message = format!("image {image:?} cannot be pulled: {problem}");
                 (ERR_IMAGE_PULL, message, self.containers[index].pull_failed())
             }
         };
         if reason != CONTAINER_CREATING && self.may_fall_back() {
-            self.fall_back(index, &message, now);
-            return refused(&mut self.containers[index], &message);
+            if is_absent || !self.may_need_entrypoint() {
+                // The workload gets a Warning. Only a pod that is about to fail gets one of its own.
+                let lacks_program = self.inspected_container().is_none();
+                self.fall_back(index, &message, now);
+                return refused(&mut self.containers[index], &message).filter(|_| lacks_program);
+            }
+            message = format!(
+                "{message}; the pod waits, because args without command may be for the image's entrypoint; to run them on the \
+                 host, set runtimeClassName: {HOST_CLASS}"
+            );
         }
         let container = &mut self.containers[index];
         let note = refused(container, &message);
@@ -216,12 +234,11 @@ impl PodRecord {
         }
     }
 
-    fn take_prepared(&mut self, index: usize, prepared: Prepared, image: &str) -> Option<Note> {
+    fn take_prepared(&mut self, index: usize, prepared: Prepared) {
         let Prepared {
             address,
             image_id,
             image_user,
-            pulled_in,
             ..
         } = prepared;
         self.image_choice = ImageChoice::Made;
@@ -236,12 +253,6 @@ impl PodRecord {
         });
         container.state = ContainerState::Waiting;
         container.progress.prepared = true;
-        pulled_in.map(|time| Note {
-            warning: false,
-            reason: "Pulled",
-            // Servers read the time in it for traces.
-            message: format!("pulled image {image:?} in {:.1} s", time.as_secs_f64()),
-        })
     }
 
     /// The pod's own address or, if it has none, the node's.
@@ -257,6 +268,16 @@ impl PodRecord {
     /// Where probes and hooks connect to.
     pub(super) fn probe_address<'a>(&'a self, node: &'a NodeFacts) -> &'a str {
         own_address(&self.pod).unwrap_or(&node.probe_address)
+    }
+}
+
+/// The Event about a finished pull.
+fn pulled(image: &str, time: Duration) -> Note {
+    Note {
+        warning: false,
+        reason: "Pulled",
+        // Servers read the time in it for traces.
+        message: format!("pulled image {image:?} in {:.1} s", time.as_secs_f64()),
     }
 }
 

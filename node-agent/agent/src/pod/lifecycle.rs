@@ -125,6 +125,11 @@ fn start_due_containers(record: &mut PodRecord, node: &NodeFacts, now: WallTime,
     if restart_all(record, node, now, advance) {
         return;
     }
+    if let Some(index) = record.inspected_container() {
+        // Its image also decides how the containers before it run.
+        run_container(record, index, node, now, advance);
+        return;
+    }
     let regular = record.regular_containers().count();
     // They do not wait for init containers, which may be what somebody wants to debug.
     if !record.is_undecided(node) {
@@ -347,7 +352,7 @@ fn restart_policy(record: &PodRecord) -> &str {
     spec.map_or("Always", |spec| spec.restart_policy.as_str())
 }
 
-fn restart(record: &PodRecord, container: &ContainerRecord, ended: &Ended) -> Restart {
+pub(super) fn restart(record: &PodRecord, container: &ContainerRecord, ended: &Ended) -> Restart {
     let policy = restart_policy(record);
     let Some(spec) = record.spec_of(container) else {
         return Restart::No;

@@ -1,10 +1,11 @@
 //! What the lifecycle of a pod knows about its node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bosun_csi::MountState;
+use bosun_proto::Key;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::pod_runtime::{NodeRuntime, from_image};
 use bosun_proto::scalars::Amount;
@@ -37,6 +38,8 @@ pub struct NodeFacts {
     pub has_images: bool,
     /// Which pods get their images without an engine.
     pub builtin_images: Option<BuiltinImages>,
+    /// The LoadedImages that the node knows. Servers send those that a pod names before the pod.
+    pub loaded_images: BTreeSet<Key>,
     /// Containers can have volumes.
     pub mounts_volumes: bool,
     /// The directory with the volumes of pods, as an absolute path.

@@ -32,6 +32,7 @@ pub(crate) fn node() -> NodeFacts {
         runtime_name: "process".to_owned(),
         has_images: false,
         builtin_images: None,
+        loaded_images: Default::default(),
         image_processes_max: None,
         mounts_volumes: true,
         volumes: "/data/volumes".into(),
@@ -110,6 +111,7 @@ impl Life {
             .steps
             .iter()
             .map(|step| match step {
+                Step::Prepare(wanted) if wanted.image_only => format!("inspect {}", short(&wanted.id)),
                 Step::Prepare(wanted) => format!("prepare {}", short(&wanted.id)),
                 Step::SearchPrograms(..) => "search".to_owned(),
                 Step::CheckPaths(id, _) => format!("check {}", short(id)),

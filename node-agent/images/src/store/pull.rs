@@ -98,7 +98,7 @@ impl Pull {
             }
         }
         let is_on_node = is_granted || is_in_docker;
-        let is_absent = !is_on_node && failures.iter().all(|failure| failure.is_absent);
+        let is_absent = failures.iter().all(|failure| failure.is_absent);
         let mut problems: Vec<_> = failures.into_iter().map(|failure| failure.message).collect();
         if endpoints.is_empty() {
             problems.push(

@@ -53,7 +53,7 @@ async fn the_policy_decides_when_the_registry_is_asked() {
         rig.get("app", Always).await,
         Err(ImageError::Pull {
             is_on_node: true,
-            is_absent: false,
+            is_absent: true,
             ..
         })
     ));

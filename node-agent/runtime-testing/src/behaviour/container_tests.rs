@@ -428,7 +428,10 @@ pub async fn a_private_image_is_pulled_with_a_login(rig: &mut Rig) {
     let (wrong, right) = (registry.credential(Some("guessed")), registry.credential(None));
     for credentials in [vec![], vec![wrong.clone()]] {
         let refused = prepare(preparation(PullPolicy::IfMissing, credentials)).await;
-        assert!(matches!(refused, Err(PrepareError::Pull(_))), "{refused:?}");
+        assert!(
+            matches!(refused, Err(PrepareError::Absent(_) | PrepareError::Pull(_))),
+            "{refused:?}"
+        );
     }
     let pulled = prepare(preparation(PullPolicy::IfMissing, vec![wrong, right.clone()]))
         .await

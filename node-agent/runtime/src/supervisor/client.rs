@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 
 use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
-use super::pod_images::PodImages;
+use super::pod_images::{PodImages, entrypoint};
 use super::{
     ABILITIES, COPIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, copy, health,
     image_support, logs, messages, prepare, session, streams, usage, watchdog,
@@ -280,20 +280,26 @@ impl Runtime for SupervisedRuntime {
             return self.prepare_by_supervisor(preparation).await;
         };
         if let Some(obstacle) = self.image_support().await.map_err(PrepareError::Other)?.obstacle {
-            return Err(PrepareError::Pull(format!(
+            return Err(PrepareError::Absent(format!(
                 "this node cannot run images: {obstacle}"
             )));
         }
         let image = images.get(&preparation).await?;
-        let sandbox = self.prepare_by_supervisor(Preparation {
-            credentials: Vec::new(),
-            ..preparation
-        });
+        let sandbox = if preparation.image_only {
+            Prepared::default()
+        } else {
+            let without_logins = Preparation {
+                credentials: Vec::new(),
+                ..preparation
+            };
+            self.prepare_by_supervisor(without_logins).await?
+        };
         Ok(Prepared {
+            has_entrypoint: !entrypoint(&image.config).is_empty(),
             image_id: image.id,
             image_user: image.config.user,
             pulled_in: image.pulled_in,
-            ..sandbox.await?
+            ..sandbox
         })
     }
 

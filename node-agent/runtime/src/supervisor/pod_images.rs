@@ -73,6 +73,11 @@ impl PodImages {
             .map_err(|error| match error {
                 ImageError::NotPresent => PrepareError::NoImage,
                 ImageError::Pull {
+                    problem,
+                    is_on_node,
+                    is_absent: true,
+                } => PrepareError::absent(problem, is_on_node),
+                ImageError::Pull {
                     problem, is_on_node, ..
                 } => PrepareError::failed_pull(problem, is_on_node),
             })?;
@@ -141,12 +146,24 @@ fn root_of(image: &Image) -> ImageRoot {
     }
 }
 
+/// The entrypoint of an image; empty if it has none.
+pub(super) fn entrypoint(config: &ImageConfig) -> &[String] {
+    // Dockerfiles remove the entrypoint of their base by this value.
+    if config.entrypoint == [""] {
+        &[]
+    } else {
+        &config.entrypoint
+    }
+}
+
 fn add_defaults(spec: &mut ContainerSpec, config: &ImageConfig) {
     if spec.image_entrypoint {
         let arguments = config.cmd.iter().filter(|_| spec.command.is_empty());
-        // Dockerfiles remove the entrypoint of their base by this value.
-        let entrypoint = config.entrypoint.iter().filter(|_| config.entrypoint != [""]);
-        let of_image: Vec<_> = entrypoint.chain(arguments).map(Into::into).collect();
+        let of_image: Vec<_> = entrypoint(config)
+            .iter()
+            .chain(arguments)
+            .map(Into::into)
+            .collect();
         spec.command.splice(..0, of_image);
     }
     let variables = config.env.iter().filter_map(|variable| variable.split_once('='));

@@ -36,7 +36,7 @@ pub(super) async fn serve(
             ignored_sysctls: prepared.ignored_sysctls,
         }),
         Err(PrepareError::NoImage) => PrepareResult::NoImage(wire::NoImage {}),
-        Err(PrepareError::Pull(error)) => PrepareResult::PullError(error),
+        Err(PrepareError::Absent(error) | PrepareError::Pull(error)) => PrepareResult::PullError(error),
         Err(PrepareError::Other(error)) => PrepareResult::Error(error),
     };
     stream.put(&Preparedness { result: Some(result) });
@@ -56,6 +56,7 @@ pub(super) async fn read(mut stream: MessageStream) -> Result<Prepared, PrepareE
             address: prepared.address,
             image_id: prepared.image_id,
             image_user: prepared.image_user,
+            has_entrypoint: false,
             pulled_in: prepared.pulled_in.map(Duration::from_nanos),
             ignored_sysctls: prepared.ignored_sysctls,
         }),
@@ -146,6 +147,7 @@ pub(super) fn decode_query(query: PrepareQuery) -> Preparation {
     Preparation {
         id: decode_id(query.id),
         image: query.image,
+        image_only: false,
         pull,
         credentials: query.credentials.into_iter().map(credential).collect(),
         sandbox: SandboxSpec {

@@ -6,6 +6,7 @@
 mod channel;
 mod device_files;
 pub mod device_filter;
+mod exec;
 mod hooks;
 mod kernel_files;
 mod launch;

@@ -17,6 +17,7 @@ use rustix::thread::{
 };
 
 use crate::channel::{Channel, Report};
+use crate::exec::exec;
 use crate::mount_points::{Root, write_file};
 use crate::path_search::find_program;
 use crate::plan::{Container, IdMapping, Identity, Plan, Process, Target};
@@ -161,7 +162,7 @@ fn execute(
         .split_first()
         .ok_or("neither the container nor its image has a command; set command in its spec")?;
     let mut command = Command::new(program_of(name, process)?);
-    command.arg0(name).args(arguments).env_clear().env("HOME", home);
+    command.args(arguments).env_clear().env("HOME", home);
     command.envs(process.environment.iter().map(|(name, value)| (name, value)));
     far.connect(&mut command);
     if !process.stdin && !process.tty {
@@ -176,12 +177,7 @@ fn execute(
             command.process_group(0);
         }
     }
-    let (error, name) = (command.exec(), name.to_string_lossy());
-    Err(if error.kind() == io::ErrorKind::NotFound {
-        format!("command {name:?}, or its interpreter, does not exist in the image")
-    } else {
-        format!("command {name:?} cannot be started: {error}")
-    })
+    Err(exec(command, name))
 }
 
 fn program_of(name: &OsStr, process: &Process) -> Result<OsString, String> {

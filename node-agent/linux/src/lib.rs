@@ -4,6 +4,7 @@
 //! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/runtime/src/linux/`.
 
 pub mod before_exec;
+mod exec;
 mod filters;
 mod fork;
 mod keyring;
@@ -15,6 +16,7 @@ mod tun;
 mod unshare;
 pub mod watchdog;
 
+pub use self::exec::exec_without_shell;
 pub use self::filters::{BpfInstruction, attach_device_program, load_seccomp_filter};
 pub use self::fork::{Forked, fork_sibling};
 pub use self::keyring::join_new_keyring;

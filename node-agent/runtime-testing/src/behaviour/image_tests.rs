@@ -265,6 +265,11 @@ pub async fn an_image_that_points_at_the_node_does_not_start(rig: &mut Rig) {
             "no regular file",
         ),
         (
+            "format",
+            with(Layer::new().file("bin/sh", 0o755, b"\x7fELF\x02\x01\x01\0")),
+            "exec format error",
+        ),
+        (
             "overflow",
             TestImage::busybox().user("4294967296"),
             "is not between",

@@ -36,8 +36,22 @@ pub struct Space {
 impl Space {
     /// True if less than a tenth and less than 10 GiB is free. A tenth of a large disk can be enough for years.
     pub fn is_nearly_full(&self) -> bool {
-        self.free < (self.total / 10).min(10 << 30)
+        self.free < self.reserve()
     }
+
+    /// The free bytes below which the file system [is nearly full](Self::is_nearly_full).
+    pub fn reserve(&self) -> u64 {
+        (self.total / 10).min(10 << 30)
+    }
+}
+
+/// What files take of their file system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Taken {
+    /// The size of their blocks.
+    pub bytes: u64,
+    /// The number of files and directories.
+    pub inodes: u64,
 }
 
 /// The disk of one host. Paths are used as given; a name becomes durable only by [`Disk::sync_directory`].
@@ -70,9 +84,9 @@ pub trait Disk: Send + Sync + 'static {
     /// How large the file system is that holds `path`, and what an unprivileged process may still use of it.
     fn space(&self, path: &Path) -> io::Result<Space>;
 
-    /// What everything below a directory takes of its file system, in bytes; 0 where that cannot be told.
-    fn taken(&self, _directory: &Path) -> u64 {
-        0
+    /// What everything below a directory takes of its file system; nothing where that cannot be told. Hard links count once.
+    fn taken(&self, _directory: &Path) -> Taken {
+        Taken::default()
     }
 
     /// A text that tells a directory from its copies, and stays the same when the machine restarts. `None` where there is none.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 pub use clock::{Clock, WallTime};
 pub use data_directory::{DataDirectory, DataDirectoryError};
-pub use disk::{Disk, DiskFile, DiskLock, OpenMode, Space, read_fully};
+pub use disk::{Disk, DiskFile, DiskLock, OpenMode, Space, Taken, read_fully};
 pub use entropy::Entropy;
 pub use key_digest::{KeyDigest, MalformedDigest};
 pub use network::{

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_host::Taken;
 use bosun_images::{PullProgress, Store};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -176,11 +177,11 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::ready(None)
     }
 
-    /// The disk space that a running container uses for its output and its writable layer, in bytes. `None` if it cannot be
-    /// measured now.
+    /// The disk space that a container uses for its output and its writable layer. Engines keep the layer after the container's end.
+    /// `None` if it cannot be measured now.
     ///
-    /// For limits of `ephemeral-storage`. Separate from the other usage, since Docker reads the whole layer for it.
-    fn disk_usage(&self, _id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
+    /// For eviction and limits of `ephemeral-storage`. Separate from the other usage, since Docker reads the whole layer for it.
+    fn disk_usage(&self, _id: &ContainerId) -> impl Future<Output = Option<Taken>> + Send {
         std::future::ready(None)
     }
 

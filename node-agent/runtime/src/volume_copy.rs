@@ -55,7 +55,7 @@ fn prepare(disk: &dyn Disk, request: &VolumeCopy) -> io::Result<OwnedFd> {
     let bytes = if has_reflinks(directory) {
         0
     } else {
-        disk.taken(&request.source)
+        disk.taken(&request.source).bytes
     };
     check_room(disk.space(directory)?, bytes)?;
     open_for_sync(directory)

@@ -1,5 +1,6 @@
 //! The file system of the machine.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
@@ -9,7 +10,7 @@ use rustix::fs::{FallocateFlags, FlockOperation, Mode, chmod, fallocate, fchmod,
 use rustix::io::Errno;
 
 use crate::disk::draft_of;
-use crate::{Disk, DiskFile, DiskLock, OpenMode, Space};
+use crate::{Disk, DiskFile, DiskLock, OpenMode, Space, Taken};
 
 /// What file systems count in, whatever their blocks are. Source: stat(2).
 const BLOCK_BYTES: u64 = 512;
@@ -110,20 +111,23 @@ impl Disk for SystemDisk {
         Ok(Box::new(SystemLock { _file: file }))
     }
 
-    fn taken(&self, directory: &Path) -> u64 {
+    fn taken(&self, directory: &Path) -> Taken {
         let Ok(root) = fs::symlink_metadata(directory) else {
-            return 0;
+            return Taken::default();
         };
-        let mut taken = 0;
+        let mut taken = Taken::default();
+        let mut linked = BTreeSet::new();
         let mut waiting = vec![directory.to_owned()];
         while let Some(directory) = waiting.pop() {
             // What goes while this looks takes nothing any more.
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
                 let Ok(metadata) = entry.metadata() else { continue };
-                if metadata.dev() != root.dev() {
+                let has_links = metadata.is_file() && metadata.nlink() > 1;
+                if metadata.dev() != root.dev() || (has_links && !linked.insert(metadata.ino())) {
                     continue;
                 }
-                taken += metadata.blocks() * BLOCK_BYTES;
+                taken.inodes += 1;
+                taken.bytes += metadata.blocks() * BLOCK_BYTES;
                 if metadata.is_dir() {
                     waiting.push(entry.path());
                 }
@@ -275,10 +279,12 @@ mod tests {
     #[test]
     fn what_a_directory_takes_is_the_sum_of_what_is_in_it() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(SystemDisk.taken(&directory.path().join("none")), 0);
+        assert_eq!(SystemDisk.taken(&directory.path().join("none")), Taken::default());
         fs::create_dir(directory.path().join("a")).unwrap();
         fs::write(directory.path().join("a/b"), vec![1; 100_000]).unwrap();
+        fs::hard_link(directory.path().join("a/b"), directory.path().join("c")).unwrap();
         let taken = SystemDisk.taken(directory.path());
-        assert!((100_000..200_000).contains(&taken), "{taken}");
+        assert!((100_000..200_000).contains(&taken.bytes), "{taken:?}");
+        assert_eq!(taken.inodes, 2);
     }
 }

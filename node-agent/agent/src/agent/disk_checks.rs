@@ -126,7 +126,7 @@ async fn measure<R: Runtime>(
     let walk = move || {
         let sizes = names
             .iter()
-            .map(|name| (name.clone(), disk.taken(&directory.join(name))));
+            .map(|name| (name.clone(), disk.taken(&directory.join(name)).bytes));
         sizes.collect()
     };
     let mut usage = DiskUsage {
@@ -134,8 +134,8 @@ async fn measure<R: Runtime>(
         ..DiskUsage::default()
     };
     for id in containers {
-        if let Some(bytes) = runtime.disk_usage(&id).await {
-            usage.containers.insert(id.container.to_string(), bytes);
+        if let Some(taken) = runtime.disk_usage(&id).await {
+            usage.containers.insert(id.container.to_string(), taken.bytes);
         }
     }
     usage

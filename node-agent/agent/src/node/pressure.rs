@@ -243,7 +243,7 @@ fn on_disk(disk: &dyn Disk, directory: &Path) -> BTreeMap<Arc<str>, u64> {
     let mut takes: BTreeMap<Arc<str>, u64> = BTreeMap::new();
     for part in ["volumes", "logs"].map(|part| directory.join(part)) {
         for pod_uid in disk.list(&part).unwrap_or_default() {
-            *takes.entry(Arc::from(&*pod_uid)).or_default() += disk.taken(&part.join(&pod_uid));
+            *takes.entry(Arc::from(&*pod_uid)).or_default() += disk.taken(&part.join(&pod_uid)).bytes;
         }
     }
     takes

@@ -35,7 +35,7 @@ pub async fn what_a_container_writes_outside_its_volumes_is_measured(rig: &mut R
     rig.start(&spec).await;
     rig.started().await;
     let measured = async {
-        while rig.runtime().disk_usage(&spec.id).await < Some(8_000_000) {
+        while rig.runtime().disk_usage(&spec.id).await.unwrap_or_default().bytes < 8_000_000 {
             // Slows the loop down: containerd measures only once a second.
             rig.exec(&spec.id, &["sleep", "0.3"]).await.unwrap();
         }

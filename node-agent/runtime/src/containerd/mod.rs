@@ -23,7 +23,7 @@ mod streams;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bosun_host::{Host, OpenMode, WallTime};
+use bosun_host::{Host, OpenMode, Taken, WallTime};
 use bosun_proto::cri::{
     self, ContainerState, ContainerStatsRequest, ContainerStatusRequest, ContainerStatusResponse,
     ListContainersRequest, PodSandboxState, RemoveContainerRequest, ReopenContainerLogRequest,
@@ -252,7 +252,7 @@ impl Engine for Containerd {
     }
 
     /// containerd measures the layers by itself from time to time, and answers with its latest figure.
-    async fn disk_usage(&self, handle: &str, id: &ContainerId) -> Option<u64> {
+    async fn disk_usage(&self, handle: &str, id: &ContainerId) -> Option<Taken> {
         let request = ContainerStatsRequest {
             container_id: handle.to_owned(),
         };
@@ -262,8 +262,14 @@ impl Engine for Containerd {
             .call(CALL_MAX, runtime.container_stats(request))
             .await
             .ok();
-        let layer = found.and_then(|found| found.stats?.writable_layer?.used_bytes);
-        Some(layer.map_or(0, |bytes| bytes.value) + logs::run_bytes(&*self.host.disk, &self.logs_root, id))
+        let layer = found
+            .and_then(|found| found.stats?.writable_layer)
+            .unwrap_or_default();
+        let output = logs::run_bytes(&*self.host.disk, &self.logs_root, id);
+        Some(Taken {
+            bytes: output + layer.used_bytes.map_or(0, |bytes| bytes.value),
+            inodes: layer.inodes_used.map_or(0, |inodes| inodes.value),
+        })
     }
 
     async fn start(&self, handle: &str) -> Result<(), EngineError> {

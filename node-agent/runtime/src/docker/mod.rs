@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Host, WallTime};
+use bosun_host::{Host, Taken, WallTime};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::sleep;
@@ -184,13 +184,15 @@ impl Engine for Docker {
     }
 
     /// Only the writable layer. Docker does not say how long the output is, and keeps at most 20 MB of it.
-    async fn disk_usage(&self, handle: &str, _: &ContainerId) -> Option<u64> {
+    async fn disk_usage(&self, handle: &str, _: &ContainerId) -> Option<Taken> {
         let found = self
             .client
             .get(&format!("/containers/{handle}/json?size=1"))
             .await
             .ok()?;
-        found.success().ok()?.get("SizeRw")?.as_u64()
+        let bytes = found.success().ok()?.get("SizeRw")?.as_u64()?;
+        // Docker does not count inodes.
+        Some(Taken { bytes, inodes: 0 })
     }
 
     async fn start(&self, handle: &str) -> Result<(), EngineError> {

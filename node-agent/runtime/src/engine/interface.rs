@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::WallTime;
+use bosun_host::{Taken, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::BindMount;
@@ -85,7 +85,7 @@ pub(crate) trait Engine: Sandboxes + Images + Send + Sync + 'static {
     /// The disk space that a container uses outside its volumes, in bytes. `None` if the engine does not say it now.
     ///
     /// Only the engine knows where the writable layer is.
-    fn disk_usage(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Option<u64>> + Send;
+    fn disk_usage(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Option<Taken>> + Send;
 
     /// Rotates the output of a running container if it has grown long, where the engine does not do that itself.
     ///

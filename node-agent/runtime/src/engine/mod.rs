@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Taken};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{RwLock, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -307,8 +307,8 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         measure(&self.shared.host, pids.into_iter().flatten().collect()).await
     }
 
-    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
-        let (handle, _) = self.shared.running(id).ok()?;
+    async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {
+        let handle = self.shared.contents().handles.get(id)?.clone();
         self.shared.engine.disk_usage(&handle, id).await
     }
 

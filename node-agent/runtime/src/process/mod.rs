@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bosun_host::{Disk, Host};
+use bosun_host::{Disk, Host, Taken};
 use rustix::process::{Pid, Signal, getpid, kill_process_group};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -394,7 +394,7 @@ impl Runtime for ProcessRuntime {
     }
 
     /// Of a host process, only its output: what it writes outside its volumes cannot be told from other files of the node.
-    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+    async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {
         let Shared {
             host,
             logs_root,
@@ -404,13 +404,16 @@ impl Runtime for ProcessRuntime {
         } = &*self.shared;
         let output = logs::run_bytes(&*host.disk, logs_root, id);
         if runs.with_running(id, |running| running.container.image.is_some()) != Some(true) {
-            return Some(output);
+            return Some(Taken {
+                bytes: output,
+                inodes: 0,
+            });
         }
         let (disk, scratch) = (Arc::clone(&host.disk), recovered.get()?.images.scratch(id));
-        host.workers
-            .run("bosun-disk", move || output + disk.taken(&scratch))
-            .await
-            .ok()
+        let walk = move || disk.taken(&scratch);
+        let mut taken = host.workers.run("bosun-disk", walk).await.ok()?;
+        taken.bytes += output;
+        Some(taken)
     }
 
     async fn stop_all(&self) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Taken};
 use bosun_images::{PullProgress, Settings, Store};
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::hello::Purpose;
@@ -447,7 +447,7 @@ impl Runtime for SupervisedRuntime {
         usage::read(self.open(Purpose::Usage(UsageQuery {})).await.ok()?).await
     }
 
-    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+    async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {
         if self.shared.abilities.load(Ordering::Relaxed) < POD_FIELDS {
             return None;
         }

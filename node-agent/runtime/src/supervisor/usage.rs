@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bosun_host::Taken;
 use bosun_proto::supervisor::{ContainerUsage, DiskUsage, Usages};
 use tokio::time::timeout;
 
@@ -49,18 +50,18 @@ pub(super) async fn read(mut stream: MessageStream) -> Option<Vec<(ContainerId, 
 }
 
 /// The supervisor's side, for the disk usage of one container.
-pub(super) async fn serve_disk(mut stream: MessageStream, bytes: Option<u64>) {
-    if let Some(bytes) = bytes {
-        stream.put(&DiskUsage { bytes });
+pub(super) async fn serve_disk(mut stream: MessageStream, taken: Option<Taken>) {
+    if let Some(Taken { bytes, inodes }) = taken {
+        stream.put(&DiskUsage { bytes, inodes });
         drop(stream.flush().await);
     }
 }
 
 /// The agent's side, for the disk usage of one container.
-pub(super) async fn read_disk(mut stream: MessageStream) -> Option<u64> {
-    let usage = timeout(DISK_ANSWER_MAX, stream.get::<DiskUsage>())
+pub(super) async fn read_disk(mut stream: MessageStream) -> Option<Taken> {
+    let DiskUsage { bytes, inodes } = timeout(DISK_ANSWER_MAX, stream.get::<DiskUsage>())
         .await
         .ok()?
         .ok()??;
-    Some(usage.bytes)
+    Some(Taken { bytes, inodes })
 }

@@ -53,8 +53,7 @@ pub fn set_ready(node: &mut Node, now: Time) {
 pub fn set_pressure(node: &mut Node, said: &[NodeCondition], now: Time) {
     let is_pressure = |name: &str| name != "Ready" && KNOWN_BY_THE_AGENT.contains(&name);
     for condition in said.iter().filter(|said| is_pressure(&said.r#type)) {
-        let told = (condition.reason.as_str(), condition.message.as_str());
-        set(node, &condition.r#type, &condition.status, told, now);
+        set_reported(node, condition, now);
     }
 }
 
@@ -68,19 +67,23 @@ pub fn set_network(node: &mut Node, said: &[NodeCondition], now: Time) {
             remove(node, &said.r#type);
             continue;
         }
-        set(
-            node,
-            &said.r#type,
-            &said.status,
-            (&said.reason, &said.message),
-            now,
-        );
-        // Reason and message also change while the status stays.
-        let mut conditions = node.status.iter_mut().flat_map(|status| &mut status.conditions);
-        if let Some(stored) = conditions.find(|stored| stored.r#type == said.r#type) {
-            stored.reason.clone_from(&said.reason);
-            stored.message.clone_from(&said.message);
-        }
+        set_reported(node, said, now);
+    }
+}
+
+/// Sets a condition whose reason and message also change while its status stays.
+fn set_reported(node: &mut Node, said: &NodeCondition, now: Time) {
+    set(
+        node,
+        &said.r#type,
+        &said.status,
+        (&said.reason, &said.message),
+        now,
+    );
+    let mut conditions = node.status.iter_mut().flat_map(|status| &mut status.conditions);
+    if let Some(stored) = conditions.find(|stored| stored.r#type == said.r#type) {
+        stored.reason.clone_from(&said.reason);
+        stored.message.clone_from(&said.message);
     }
 }
 

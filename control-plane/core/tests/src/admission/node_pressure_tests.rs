@@ -28,10 +28,12 @@ fn pressure_taints_the_node_until_it_is_over() {
         let taints = node::spec(&node).taints.iter().map(|taint| taint.key.clone());
         (count, taints.collect::<Vec<_>>())
     };
-    let short = [says("MemoryPressure", "True"), says("DiskPressure", "False")];
+    let mut short = [says("MemoryPressure", "True"), says("DiskPressure", "False")];
     let taint = vec!["node.kubernetes.io/memory-pressure".to_owned()];
     assert_eq!(tell(&short), (1, taint.clone()));
-    assert_eq!(tell(&short), (0, taint), "it is noted already");
+    assert_eq!(tell(&short), (0, taint.clone()), "it is noted already");
+    short[0].message = "evicted a pod".into();
+    assert_eq!(tell(&short), (1, taint));
     assert_eq!(tell(&[says("MemoryPressure", "False")]), (1, Vec::new()));
     let taint = vec!["node.kubernetes.io/not-ready".to_owned()];
     assert_eq!(tell(&[says("ContainerRuntimeUnhealthy", "True")]), (1, taint));

@@ -78,6 +78,7 @@ impl<R: Runtime> Agent<R> {
                 message,
             };
             report_event(&self.outbox, record, note, now);
+            self.evictions.await_cleanup(&uid);
             evicted.insert(uid);
         }
         evicted

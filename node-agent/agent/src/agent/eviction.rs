@@ -1,100 +1,248 @@
-//! Frees resources when the machine runs short of them: removes images and output that no pod needs, then evicts
-//! pods. Also removes old output.
+//! Watches the node's resources, measures the pods during a shortage, and carries out the verdicts of [`crate::node::shortage`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bosun_host::WallTime;
-use bosun_proto::pod_runtime::NodeRuntime;
-use bosun_runtime::{Cleanup, Runtime};
-use chrono::TimeDelta;
+use bosun_proto::core_v1::NodeCondition;
+use bosun_runtime::Runtime;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use super::{Agent, report_event};
-use crate::node::pressure::Shortage;
-use crate::pod::eviction::{ScarceResource, pod_to_evict, requested};
-use crate::pod::lifecycle;
+use crate::node::gauge::{Gauge, Level};
+use crate::node::pod_usage::{PodFiles, measure};
+use crate::node::pressure::Pressure;
+use crate::node::shortage::{Measurement, Shortage, Verdict};
+use crate::pod::eviction::{PodAmounts, ScarceResource, full_name, pod_to_evict, requested};
+use crate::pod::{Note, lifecycle};
+use crate::session::Measured;
 
-/// How long the output of finished pods is kept on the node.
-const OUTPUT_KEPT: TimeDelta = TimeDelta::days(30);
-/// How long to wait for the removal of images and output before pods are evicted.
-const FREEING_MAX: TimeDelta = TimeDelta::seconds(30);
-/// After this long there may be something to remove again.
-const FREED_FOR: TimeDelta = TimeDelta::minutes(10);
-/// How often to look for old output.
-const SWEEP_INTERVAL: TimeDelta = TimeDelta::hours(1);
+/// How often to read the gauge. Within the kubelet's 10 s, a leak of 10 MiB/s would use up the reserve of memory.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to remove what no pod needs, during a shortage.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
+/// A shortage that no eviction helps may last for weeks. Then a pause is this many times as long as the measurement before it.
+const PAUSE_FACTOR: u32 = 10;
+
+/// What the agent knows about the shortages of its node.
+pub(super) struct Evictions {
+    gauge: Gauge,
+    /// For the sizes of claims.
+    node_usage: Measured,
+    pressure: Pressure,
+    /// The conditions of `pressure`, as last reported.
+    pub(super) conditions: watch::Sender<Vec<NodeCondition>>,
+    shortages: BTreeMap<ScarceResource, Shortage>,
+    check_at: Instant,
+    reclaim_at: Instant,
+    /// One task for each resource, so that reading a large tree delays no eviction for memory.
+    measurements: JoinSet<PressureCheck>,
+    measuring: BTreeMap<ScarceResource, Measuring>,
+}
+
+/// Why no new measurement of a resource starts.
+enum Measuring {
+    Running,
+    PausedUntil(Instant),
+}
+
+/// What the main loop has to handle.
+pub(super) enum PressureCheck {
+    /// It is time to read the gauge.
+    Due,
+    /// A measurement has ended. It has failed if `pods` is absent.
+    Measured {
+        scarce: ScarceResource,
+        pods: Option<PodAmounts>,
+        took: Duration,
+    },
+}
+
+impl Evictions {
+    pub(super) fn new(gauge: Gauge, node_usage: Measured) -> Self {
+        let now = Instant::now();
+        let mut pressure = Pressure::default();
+        pressure.check(&gauge, now);
+        Self {
+            gauge,
+            node_usage,
+            conditions: watch::Sender::new(pressure.conditions()),
+            pressure,
+            shortages: BTreeMap::new(),
+            check_at: now + CHECK_INTERVAL,
+            reclaim_at: now,
+            measurements: JoinSet::new(),
+            measuring: BTreeMap::new(),
+        }
+    }
+
+    /// Waits for the end of a measurement, or until the next check is due. May be cancelled.
+    pub(super) async fn next(&mut self) -> PressureCheck {
+        tokio::select! {
+            biased;
+            Some(Ok(measured)) = self.measurements.join_next() => measured,
+            () = sleep_until(self.check_at) => PressureCheck::Due,
+        }
+    }
+
+    /// Notes that a pod was evicted. Whatever the reason, the pod frees some of every resource.
+    pub(super) fn await_cleanup(&mut self, uid: &str) {
+        for shortage in self.shortages.values_mut() {
+            shortage.await_cleanup(uid);
+        }
+    }
+}
 
 impl<R: Runtime> Agent<R> {
-    /// Handles a shortage: first removes what no pod needs, then evicts one pod after the other.
-    pub(super) fn handle_shortage(&mut self, shortage: &Shortage, now: WallTime) -> BTreeSet<Arc<str>> {
-        if shortage.scarce == ScarceResource::Disk && self.free_disk(now) {
-            return BTreeSet::new();
+    /// Returns the pods to advance.
+    pub(super) fn handle_pressure_check(
+        &mut self,
+        check: PressureCheck,
+        now: WallTime,
+    ) -> BTreeSet<Arc<str>> {
+        let evicted = match check {
+            PressureCheck::Due => {
+                self.check_pressure(now);
+                self.warn_of_process_limits(now);
+                None
+            }
+            PressureCheck::Measured { scarce, pods, took } => {
+                self.evictions.measuring.remove(&scarce);
+                pods.and_then(|pods| self.handle_measurement(scarce, pods, took, now))
+            }
+        };
+        let conditions = self.evictions.pressure.conditions();
+        if *self.evictions.conditions.borrow() != conditions {
+            self.outbox.put_conditions(conditions.clone());
+            self.evictions.conditions.send_replace(conditions);
         }
-        let Shortage { scarce, takes, least } = shortage;
-        let without_class = self.node.priority_without_class;
-        let Some(uid) = pod_to_evict(&self.pods.records, *scarce, takes, *least, without_class) else {
-            return BTreeSet::new();
+        evicted.into_iter().collect()
+    }
+
+    fn check_pressure(&mut self, now: WallTime) {
+        let instant = Instant::now();
+        let evictions = &mut self.evictions;
+        evictions.check_at = instant + CHECK_INTERVAL;
+        let short = evictions.pressure.check(&evictions.gauge, instant);
+        evictions.shortages.retain(|scarce, _| short.contains(scarce));
+        if !short.is_empty() && instant >= evictions.reclaim_at {
+            evictions.reclaim_at = instant + RECLAIM_INTERVAL;
+            self.reclaim(&short, now);
+        }
+        for scarce in short {
+            match self.evictions.measuring.get(&scarce) {
+                Some(Measuring::Running) => {}
+                Some(Measuring::PausedUntil(end)) if instant < *end => {}
+                Some(Measuring::PausedUntil(_)) | None => self.start_measurement(scarce),
+            }
+        }
+    }
+
+    fn start_measurement(&mut self, scarce: ScarceResource) {
+        let records = self.pods.records.values();
+        let files: Vec<_> = records
+            .map(|record| PodFiles::of(record, scarce, &self.node.volumes))
+            .collect();
+        let host = self.host.clone();
+        let runtime = Arc::clone(&self.runtime);
+        self.evictions.measuring.insert(scarce, Measuring::Running);
+        bosun_host::spawn_in(&mut self.evictions.measurements, async move {
+            let start = Instant::now();
+            let pods = measure(&host, &*runtime, scarce, files).await;
+            let took = start.elapsed();
+            PressureCheck::Measured { scarce, pods, took }
+        });
+    }
+
+    /// Returns the pod that it has evicted.
+    fn handle_measurement(
+        &mut self,
+        scarce: ScarceResource,
+        pods: PodAmounts,
+        took: Duration,
+        now: WallTime,
+    ) -> Option<Arc<str>> {
+        // The shortage may have ended during the measurement.
+        let level = self.evictions.gauge.low_level(scarce)?;
+        let at = Instant::now();
+        let measurement = Measurement { at, level, pods };
+        let shortages = &mut self.evictions.shortages;
+        let Some(shortage) = shortages.get_mut(&scarce) else {
+            shortages.insert(scarce, Shortage::new(scarce, measurement));
+            return None;
         };
-        let Some(record) = self.pods.records.get_mut(&uid) else {
-            return BTreeSet::new();
+        match shortage.decide(measurement, &self.pods.records) {
+            Verdict::Wait => None,
+            Verdict::Evict(candidates) => self.evict_one_of(&candidates, scarce, now),
+            Verdict::EvictionIsUseless => {
+                let explanation = format!(
+                    "evicting a pod would not help: {}",
+                    self.other_causes(scarce, level)
+                );
+                self.evictions.pressure.explain(scarce, explanation);
+                let pause = Measuring::PausedUntil(at + took * PAUSE_FACTOR);
+                self.evictions.measuring.insert(scarce, pause);
+                None
+            }
+        }
+    }
+
+    fn evict_one_of(
+        &mut self,
+        candidates: &PodAmounts,
+        scarce: ScarceResource,
+        now: WallTime,
+    ) -> Option<Arc<str>> {
+        let records = &mut self.pods.records;
+        let uid = pod_to_evict(records, scarce, candidates, self.node.priority_without_class)?;
+        let record = records.get_mut(&uid)?;
+        let pod = full_name(record);
+        let usage = format!("{} {}", candidates.get(&uid)?, scarce.unit());
+        let request = match requested(record, scarce) {
+            0 => String::new(),
+            amount => format!(", and requests {amount}"),
         };
-        lifecycle::evict(record, shortage.scarce, now);
-        let takes = shortage.takes.get(&uid).copied().unwrap_or(0);
-        let asked = requested(record, shortage.scarce);
-        let note = lifecycle::Note {
+        lifecycle::evict(record, scarce, now);
+        let note = Note {
             warning: true,
             reason: "Evicted",
-            message: format!(
-                "{} The pod takes {takes} and has asked for {asked}.",
-                shortage.scarce.message()
-            ),
+            message: format!("{} Pod {pod} uses {usage}{request}.", scarce.message()),
         };
         report_event(&self.outbox, record, note, now);
-        BTreeSet::from([uid])
+        let resource = scarce.resource();
+        tracing::warn!(pod, resource, usage, "evicted a pod, because a resource is short");
+        self.evictions
+            .pressure
+            .explain(scarce, format!("evicted pod {pod}, which used {usage}"));
+        self.evictions.await_cleanup(&uid);
+        Some(uid)
     }
 
-    /// Removes what no running pod needs. Returns false if nothing is left to remove.
-    fn free_disk(&mut self, now: WallTime) -> bool {
-        let finished = self.pods.outputs_to_remove(now);
-        for uid in &finished {
-            // Even if no server has it yet: running pods need the space more.
-            self.log_uploads.remove_now(uid);
+    /// Where users should look for the cause of a shortage, if no eviction helps.
+    fn other_causes(&self, scarce: ScarceResource, level: Level) -> String {
+        if !scarce.is_on_disk() {
+            return "look at programs outside Bosun, and at system-critical pods".to_owned();
         }
-        let pods = finished.len() + self.log_uploads.remove_waiting_pods();
-        if pods > 0 {
-            tracing::warn!(
-                pods,
-                "removed the output of finished pods, because disk space is short"
-            );
+        let elsewhere = "files outside Bosun, hostPaths, images, system-critical pods, and deleted files that are still open";
+        match self.largest_claim() {
+            Some((claim, bytes)) if scarce == ScarceResource::Disk && bytes >= level.reserve => {
+                format!("{claim} uses {} MiB; also look at {elsewhere}", bytes >> 20)
+            }
+            Some(_) | None => format!("look at claims, {elsewhere}"),
         }
-        let has_images = self.node.runtime() != NodeRuntime::Process;
-        if has_images {
-            self.runtime.clean_up(Cleanup::UnusedImages);
-        }
-        if pods > 0 {
-            // The measurement is outdated now.
-            return true;
-        }
-        if !has_images {
-            return false;
-        }
-        // Removing takes a while. An earlier shortage does not count.
-        let since = self
-            .freeing_disk_since
-            .filter(|since| (now - *since).abs() < FREED_FOR)
-            .unwrap_or(now);
-        self.freeing_disk_since = Some(since);
-        now - since < FREEING_MAX
     }
 
-    /// Removes the old output of finished pods.
-    pub(super) fn remove_old_outputs(&mut self, now: WallTime) {
-        // The clock may have been set back.
-        if (now - self.old_outputs_removed_at).abs() < SWEEP_INTERVAL {
-            return;
-        }
-        self.old_outputs_removed_at = now;
-        for uid in self.pods.outputs_to_remove(now - OUTPUT_KEPT) {
-            self.log_uploads.remove(&uid);
-        }
+    /// The largest claim on the agent's disk, or its volume if the claim is unknown here, with its bytes.
+    fn largest_claim(&self) -> Option<(String, u64)> {
+        let usage = self.evictions.node_usage.borrow().clone()?;
+        let (volume, bytes) = usage.volume_bytes.iter().max_by_key(|(_, bytes)| **bytes)?;
+        let name = match self.node.settings.claim_of_volume(volume) {
+            Some(claim) => format!("PersistentVolumeClaim {claim}"),
+            None => format!("PersistentVolume {volume}"),
+        };
+        Some((name, *bytes))
     }
 }

@@ -12,6 +12,8 @@ mod eviction;
 mod held_volumes;
 mod image_marks;
 mod lease_check;
+mod process_limits;
+mod reclaim;
 mod requeue;
 mod start;
 mod stopping;
@@ -35,8 +37,10 @@ use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
 use self::csi::Csi;
 use self::disk_checks::{DiskCheck, DiskChecks};
+use self::eviction::{Evictions, PressureCheck};
 use self::held_volumes::HeldVolumes;
 use self::image_marks::ImageMarks;
+use self::process_limits::ProcessWarnings;
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::agent::requeue::RequeueTimes;
@@ -44,7 +48,6 @@ use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::logs::requests::{self, log_request};
 use crate::logs::uploads::LogUploads;
 use crate::network::Network;
-use crate::node::pressure::Shortage;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
 use crate::reports::outbox::Outbox;
 use crate::reports::sender::Acknowledged;
@@ -77,8 +80,8 @@ struct Agent<R> {
     image_marks: ImageMarks,
     network: Network,
     pods: Pods,
-    /// Since when images and output are being removed to free disk space.
-    freeing_disk_since: Option<WallTime>,
+    evictions: Evictions,
+    process_warnings: ProcessWarnings,
     /// When old output was last removed.
     old_outputs_removed_at: WallTime,
     outbox: Arc<Outbox>,
@@ -109,7 +112,6 @@ struct Inputs {
     events: mpsc::Receiver<RuntimeEvent>,
     task_results: mpsc::Receiver<TaskResult>,
     acknowledged: mpsc::Receiver<Acknowledged>,
-    shortages: mpsc::Receiver<Shortage>,
 }
 
 /// Something for the main loop to handle.
@@ -118,7 +120,7 @@ enum Input {
     Runtime(RuntimeEvent),
     TaskResult(TaskResult),
     Acknowledged(Acknowledged),
-    Shortage(Shortage),
+    Pressure(PressureCheck),
     DiskCheck(DiskCheck),
     Directory(DirectoryResult),
     Csi(bosun_csi::Change),
@@ -135,7 +137,6 @@ impl<R: Runtime> Agent<R> {
             events,
             task_results,
             acknowledged,
-            shortages,
         } = inputs;
         while !self.may_end() {
             self.publish_paused_pods();
@@ -149,7 +150,7 @@ impl<R: Runtime> Agent<R> {
                 Some(result) = task_results.recv() => Input::TaskResult(result),
                 Some(message) = inbox.recv() => Input::Server(message),
                 Some(done) = acknowledged.recv() => Input::Acknowledged(done),
-                Some(shortage) = shortages.recv() => Input::Shortage(shortage),
+                check = self.evictions.next() => Input::Pressure(check),
                 Some(result) = self.claimed_volumes.results.recv() => Input::Directory(result),
                 () = self.held_volumes.flushes.next() => Input::Timer,
                 change = self.csi.changed() => Input::Csi(change),
@@ -228,7 +229,7 @@ impl<R: Runtime> Agent<R> {
                 }
                 self.pods.unknown(unknown, now)
             }
-            Input::Shortage(shortage) => return self.handle_shortage(&shortage, now),
+            Input::Pressure(check) => return self.handle_pressure_check(check, now),
             Input::DiskCheck(check) => return self.handle_disk_check(check, now),
             Input::Directory(result) => return self.handle_directory_result(result),
             Input::Csi(change) => return self.handle_csi_change(change),

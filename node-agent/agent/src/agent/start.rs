@@ -16,9 +16,11 @@ use super::after_restore::AfterRestore;
 use super::claimed_volumes::ClaimedVolumes;
 use super::csi::Csi;
 use super::disk_checks::DiskChecks;
+use super::eviction::Evictions;
 use super::held_volumes::HeldVolumes;
 use super::image_marks::ImageMarks;
 use super::lease_check::shared_lease;
+use super::process_limits::ProcessWarnings;
 use super::stopping::{Stopping, mark_stopped};
 use super::{Agent, Inputs};
 use crate::agent::requeue::RequeueTimes;
@@ -31,6 +33,7 @@ use crate::images::Images;
 use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
 use crate::network::{Network, can_have_pod_networks};
+use crate::node::gauge::Gauge;
 use crate::node::isolation::declare_later;
 use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
@@ -70,10 +73,11 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (events_sender, events) = mpsc::channel(EVENTS_MAX);
     let mut recovery = runtime.recover(events_sender).await?;
     mark_stopped(&*host.disk, directory.path(), &mut recovery.inventory);
+    let gauge = Gauge::new(&host.disk, directory.path(), &recovery);
     let machine = MachineInfo {
         devices,
         watchdog_time: runtime.watchdog_time(),
-        ..MachineInfo::inspect(&*host.disk, directory.path())
+        ..MachineInfo::inspect(&*host.disk, directory.path(), &gauge)
     };
     let (sessions_sender, sessions) = watch::channel(None);
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
@@ -104,8 +108,20 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         )
     });
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
-    let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime), directory.path());
-    let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
+    let (measured, usages) = meter(
+        &mut tasks,
+        host.clone(),
+        Arc::clone(&runtime),
+        directory.path(),
+        gauge.clone(),
+    );
+    let evictions = Evictions::new(gauge, measured.clone());
+    let watching = pressure::report(
+        evictions.conditions.subscribe(),
+        Arc::clone(&runtime),
+        Arc::clone(&outbox),
+        sessions.clone(),
+    );
     let api = container_tasks.api();
     let mut node = facts(&config, &machine, &recovery, api.port());
     node.has_pod_networks = has_pod_networks;
@@ -144,7 +160,8 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         image_marks: ImageMarks::load(Arc::clone(&host.disk), directory.path()),
         disk_checks: DiskChecks::new(),
         pods: Pods::recovered(recovery.inventory, host.clock.wall()),
-        freeing_disk_since: None,
+        evictions,
+        process_warnings: ProcessWarnings::new(usages),
         old_outputs_removed_at: host.clock.wall(),
         outbox: Arc::clone(&outbox),
         sessions: sessions.clone(),
@@ -187,7 +204,6 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         events,
         task_results,
         acknowledged,
-        shortages,
     };
     Box::pin(agent.serve(inputs, session_client.run())).await
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Disk, Host};
+use bosun_host::Host;
 use bosun_proto::node::{ContainerUsage, NodeUsage};
 use bosun_runtime::linux::machine;
 use bosun_runtime::{ContainerId, Runtime, Usage};
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::gauge::Gauge;
 use super::volume_meter::volume_meter;
 use crate::session::Measured;
 
@@ -21,6 +22,9 @@ use crate::session::Measured;
 const INTERVAL: Duration = Duration::from_secs(15);
 /// Billionths in one.
 const NANO: u128 = 1_000_000_000;
+
+/// The latest reading of each running container.
+pub(crate) type ContainerUsages = watch::Receiver<BTreeMap<ContainerId, Usage>>;
 
 /// One reading of all counters.
 struct Reading {
@@ -38,9 +42,11 @@ pub(crate) fn meter<R: Runtime>(
     host: Host,
     runtime: Arc<R>,
     data_directory: &Path,
-) -> Measured {
+    gauge: Gauge,
+) -> (Measured, ContainerUsages) {
     let volume_bytes = volume_meter(tasks, host.clone(), data_directory);
     let (sender, measured) = watch::channel(None);
+    let (usages_sender, usages) = watch::channel(BTreeMap::new());
     bosun_host::spawn_in(tasks, async move {
         let mut last = None;
         while !sender.is_closed() {
@@ -48,17 +54,18 @@ pub(crate) fn meter<R: Runtime>(
             if let Some(next) = read(&host, &*runtime, last.as_ref()).await {
                 if let Some(last) = &last {
                     let mut usage = difference(last, &next);
-                    usage.memory_bytes = memory(&*host.disk);
+                    usage.memory_bytes = gauge.memory().map_or(0, |it| it.total.saturating_sub(it.free));
                     usage.volume_bytes.clone_from(&volume_bytes.borrow());
                     usage.time = Some(host.clock.wall().into());
                     sender.send_replace(Some(Arc::new(usage)));
                 }
+                usages_sender.send_replace(next.containers.clone());
                 last = Some(next);
             }
             sleep(INTERVAL).await;
         }
     });
-    measured
+    (measured, usages)
 }
 
 async fn read<R: Runtime>(host: &Host, runtime: &R, last: Option<&Reading>) -> Option<Reading> {
@@ -115,13 +122,6 @@ fn difference(last: &Reading, next: &Reading) -> NodeUsage {
 
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
-
-/// Memory in use that cannot be reclaimed, in bytes.
-fn memory(disk: &dyn Disk) -> u64 {
-    let memory = machine::memory(disk);
-    let total = memory.total_bytes.unwrap_or(0);
-    u64::try_from(total.saturating_sub(memory.available_bytes.unwrap_or(0))).unwrap_or(0)
 }
 
 #[cfg(test)]

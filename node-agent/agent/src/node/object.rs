@@ -14,12 +14,13 @@ use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::{CLAIMED_VOLUMES, CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION, RUNS_EPHEMERAL_CONTAINERS};
-use bosun_runtime::linux::machine::{kernel_release, memory, possible_processes};
+use bosun_runtime::linux::machine::kernel_release;
 use bosun_runtime::linux::proc::{boot_id, read_proc};
 use bosun_runtime::{BuiltinImages, Recovery};
 
 use crate::config::Config;
 use crate::devices::Devices;
+use crate::node::gauge::{Gauge, PARTS, memory_reserve};
 use crate::node::pressure;
 use crate::own_address::{INTERNAL_IP, OwnAddress};
 use crate::pod::NodeFacts;
@@ -51,12 +52,12 @@ pub(crate) struct MachineInfo {
 
 impl MachineInfo {
     /// Inspects the machine. Unknown properties are empty or 0.
-    pub(crate) fn inspect(disk: &dyn Disk, data_directory: &Path) -> Self {
+    pub(crate) fn inspect(disk: &dyn Disk, data_directory: &Path, gauge: &Gauge) -> Self {
         let read = |path: &str| read_proc(disk, path).unwrap_or_default();
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             cpus: i64::try_from(cpus).unwrap_or(1),
-            memory_bytes: memory(disk).total_bytes.unwrap_or(0),
+            memory_bytes: gauge.memory().map_or(0, |memory| memory.total.cast_signed()),
             disk_bytes: disk
                 .space(data_directory)
                 .map_or(0, |space| i64::try_from(space.total).unwrap_or(i64::MAX)),
@@ -69,8 +70,8 @@ impl MachineInfo {
             }),
             kernel: kernel_release(disk),
             os_image: os_image(&read("/etc/os-release")),
-            processes: possible_processes(disk),
-            pressure: pressure::at_start(disk, data_directory),
+            processes: gauge.processes().map(|processes| processes.total),
+            pressure: pressure::at_start(gauge),
             devices: Devices::default(),
         }
     }
@@ -105,9 +106,12 @@ fn capacity(config: &Config, machine: &MachineInfo) -> BTreeMap<String, Amount> 
 /// What pods may use of it: all but a reserve, so that the machine does not run short. Values from the settings are
 /// not reduced.
 fn allocatable(config: &Config, machine: &MachineInfo) -> BTreeMap<String, Amount> {
-    let parts = i64::try_from(pressure::PARTS).unwrap_or(i64::MAX);
+    let parts = i64::try_from(PARTS).unwrap_or(i64::MAX);
     let kept = [
-        ("memory", pressure::MEMORY_KEPT_BYTES),
+        (
+            "memory",
+            memory_reserve(machine.memory_bytes.cast_unsigned()).cast_signed(),
+        ),
         ("ephemeral-storage", machine.disk_bytes / parts),
     ];
     let mut allocatable = capacity(config, machine);
@@ -273,7 +277,9 @@ mod tests {
 
     #[test]
     fn the_machine_is_described_and_settings_win() {
-        let machine = MachineInfo::inspect(&*bosun_host::Host::system().disk, Path::new("/"));
+        let disk = bosun_host::Host::system().disk;
+        let gauge = Gauge::new(&disk, Path::new("/"), &Recovery::default());
+        let machine = MachineInfo::inspect(&*disk, Path::new("/"), &gauge);
         assert!(
             machine.cpus > 0 && machine.memory_bytes > 0 && !machine.kernel.is_empty(),
             "{machine:?}"

@@ -101,11 +101,7 @@ pub(super) fn container_spec(
         working_directory: (!spec.working_dir.is_empty()).then(|| spec.working_dir.clone()),
         hostname: hostname(&record.pod),
         host_aliases: host_aliases(&record.pod),
-        limits: limits(
-            spec,
-            node.processes_max
-                .or(node.image_processes_max.filter(|_| has_image)),
-        ),
+        limits: limits(spec, node.processes_limit(&record.pod)),
         requested_cpu_milli: requested_cpu_milli(spec),
         oom_score_adj: oom_score_adj(&record.pod, spec, node),
         fenced: OnNodeLoss::of(&record.pod).needs_lease(),

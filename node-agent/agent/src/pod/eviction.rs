@@ -12,23 +12,46 @@ use super::PodRecord;
 /// Pods with at least this priority are never evicted. Source: Kubernetes.
 const CRITICAL_PRIORITY: i32 = 2_000_000_000;
 
+/// How much pods use of one resource, by uid.
+pub type PodAmounts = BTreeMap<Arc<str>, u64>;
+
 /// A resource that the machine may run short of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ScarceResource {
     /// In bytes.
     Memory,
     /// In bytes, on the agent's disk.
     Disk,
+    /// The number of files and directories on the agent's disk.
+    Inodes,
     /// The number of processes and threads.
     Processes,
 }
 
 impl ScarceResource {
+    /// Each of the resources.
+    pub const ALL: [Self; 4] = [Self::Memory, Self::Disk, Self::Inodes, Self::Processes];
+
+    /// Whether files use the resource.
+    pub fn is_on_disk(self) -> bool {
+        matches!(self, Self::Disk | Self::Inodes)
+    }
+
+    /// What an amount of the resource counts, for users.
+    pub fn unit(self) -> &'static str {
+        match self {
+            Self::Memory | Self::Disk => "bytes",
+            Self::Inodes => "inodes",
+            Self::Processes => "processes and threads",
+        }
+    }
+
     /// Its name in resource requests. Source: Kubernetes.
     pub fn resource(self) -> &'static str {
         match self {
             Self::Memory => "memory",
             Self::Disk => "ephemeral-storage",
+            Self::Inodes => "inodes",
             Self::Processes => "pids",
         }
     }
@@ -39,8 +62,7 @@ impl ScarceResource {
     }
 }
 
-/// The pod to evict next. `takes` has how much each pod uses. `None` while another one is being evicted, or if none
-/// uses at least `least`.
+/// The pod to evict next. `takes` has the candidates.
 ///
 /// Pods that use more than they requested come first, then those with the lowest priority, then those that exceed
 /// their request the most. Source: the kubelet. With `priority_without_class`, the own priority of a pod without a
@@ -48,21 +70,11 @@ impl ScarceResource {
 pub fn pod_to_evict(
     records: &BTreeMap<Arc<str>, PodRecord>,
     scarce: ScarceResource,
-    takes: &BTreeMap<Arc<str>, u64>,
-    least: u64,
+    takes: &PodAmounts,
     priority_without_class: Option<i32>,
 ) -> Option<Arc<str>> {
-    // Disk space of a pod is only freed when the servers know that it has ended.
-    let is_under_way =
-        |record: &PodRecord| record.is_evicted && (!record.stopped || scarce == ScarceResource::Disk);
-    if records.values().any(is_under_way) {
-        return None;
-    }
     let taken = |uid: &Arc<str>| takes.get(uid).copied().unwrap_or(0);
-    // A pod that is already being stopped can be evicted as well: its grace period may be very long.
-    let may_go = records.iter().filter(|(uid, record)| {
-        !record.stopped && record.has_begun() && !is_critical(record) && taken(uid) >= least.max(1)
-    });
+    let may_go = records.iter().filter(|(uid, _)| takes.contains_key(*uid));
     let excess = |uid: &Arc<str>, record: &PodRecord| taken(uid).saturating_sub(requested(record, scarce));
     let rank = |uid: &Arc<str>, record: &PodRecord| {
         let has_class = record
@@ -83,6 +95,17 @@ pub fn pod_to_evict(
         .filter(|(uid, record)| rank(uid, record) == rank(worst_uid, worst))
         .max_by_key(|(uid, record)| (Reverse(priority(record)), excess(uid, record)));
     chosen.map(|(uid, _)| Arc::clone(uid))
+}
+
+/// Whether a shortage may end this pod. A pod that is being stopped can be evicted as well: its grace period may be very long.
+pub fn may_be_evicted(record: &PodRecord) -> bool {
+    !record.stopped && !record.is_evicted && record.has_begun() && !is_critical(record)
+}
+
+/// `namespace/name`, for messages.
+pub fn full_name(record: &PodRecord) -> String {
+    let metadata = record.pod.metadata();
+    format!("{}/{}", metadata.namespace, metadata.name)
 }
 
 /// Whether a pod is too important to be evicted.
@@ -109,7 +132,7 @@ pub fn requested(record: &PodRecord, scarce: ScarceResource) -> u64 {
 mod tests {
     use super::*;
     use crate::pod::testing::{at, pod};
-    use crate::pod::{Cause, ContainerState, PodTermination, lifecycle, new_record};
+    use crate::pod::{ContainerState, new_record};
 
     /// Running pods: name, priority, requested memory and used memory.
     fn running(pods: &[(&str, i32, &str, u64)]) -> (BTreeMap<Arc<str>, PodRecord>, BTreeMap<Arc<str>, u64>) {
@@ -131,7 +154,7 @@ mod tests {
 
     fn chosen(pods: &[(&str, i32, &str, u64)]) -> Option<String> {
         let (records, takes) = running(pods);
-        pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).map(|uid| uid.to_string())
+        pod_to_evict(&records, ScarceResource::Memory, &takes, None).map(|uid| uid.to_string())
     }
 
     #[test]
@@ -143,12 +166,6 @@ mod tests {
         assert_eq!(chosen(&[high, low]).as_deref(), Some("low"));
         let larger = ("larger", 1, "0", 1 << 21);
         assert_eq!(chosen(&[low, larger]).as_deref(), Some("larger"));
-        assert_eq!(chosen(&[("system", CRITICAL_PRIORITY, "0", 1 << 30)]), None);
-        assert_eq!(
-            chosen(&[("light", 0, "0", 0)]),
-            None,
-            "it is somebody else's doing"
-        );
     }
 
     #[test]
@@ -156,37 +173,10 @@ mod tests {
         let (database, hog) = (("shop/db", 0, "0", 1 << 20), ("lab/hog", 1_000_000, "0", 1 << 30));
         let scoped = |pods: &[_]| {
             let (records, takes) = running(pods);
-            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, Some(0)).unwrap()
+            pod_to_evict(&records, ScarceResource::Memory, &takes, Some(0)).unwrap()
         };
         assert_eq!(&*scoped(&[database, hog]), "lab/hog");
         assert_eq!(&*scoped(&[database, hog, ("lab/minor", 5, "0", 1)]), "lab/minor");
         assert_eq!(chosen(&[database, hog]).as_deref(), Some("shop/db"));
-    }
-
-    #[test]
-    fn one_pod_is_evicted_at_a_time() {
-        let (mut records, takes) = running(&[("a", 0, "0", 2), ("b", 0, "0", 1)]);
-        let first = pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).unwrap();
-        // It may be stopping already, with a very long grace period.
-        records.get_mut(&first).unwrap().ending = Some(PodTermination {
-            cause: Cause::Deleted,
-            kill_at: at(999),
-            at_once: false,
-        });
-        lifecycle::evict(records.get_mut(&first).unwrap(), ScarceResource::Memory, at(1));
-        assert_eq!(
-            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None),
-            None
-        );
-        records.get_mut(&first).unwrap().stopped = true;
-        assert_eq!(
-            pod_to_evict(&records, ScarceResource::Disk, &takes, 1, None),
-            None,
-            "it is still there"
-        );
-        assert_eq!(
-            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).as_deref(),
-            Some("b")
-        );
     }
 }

@@ -83,6 +83,12 @@ impl NodeFacts {
         }
     }
 
+    /// How many processes and threads each container of a pod may have.
+    pub fn processes_limit(&self, pod: &Pod) -> Option<u64> {
+        self.processes_max
+            .or(self.image_processes_max.filter(|_| self.runs_image(pod)))
+    }
+
     /// Whether the pod of a record runs from its images. That can change until its first container starts.
     pub fn runs_image(&self, pod: &Pod) -> bool {
         self.has_images || from_image(pod) == Some(true)

@@ -192,6 +192,14 @@ impl KnownSettings {
         self.claims.get(&claim_key(namespace, name))
     }
 
+    /// The claim of a volume in the agent's directory, as `namespace/name`, if a pod of this node has used it.
+    pub(crate) fn claim_of_volume(&self, volume: &str) -> Option<String> {
+        let is_volume =
+            |data: &VolumeData| matches!(data, VolumeData::OwnDirectory(own) if own.name == volume);
+        let (key, _) = self.claims.iter().find(|(_, data)| is_volume(data))?;
+        Some(format!("{}/{}", key.namespace, key.name))
+    }
+
     /// Stores where an export is mounted, or why it is not.
     pub(crate) fn set_export(&mut self, export: Export, mounted: Result<String, String>) {
         self.exports.insert(export, mounted);

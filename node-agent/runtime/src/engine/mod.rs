@@ -304,7 +304,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             .shared
             .runs
             .map_running(|id, container| Some((id.clone(), container.watched.as_ref()?.pid)));
-        measure(&self.shared.host, pids.into_iter().flatten().collect()).await
+        Some(measure(&self.shared.host, pids.into_iter().flatten().collect()).await)
     }
 
     async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {

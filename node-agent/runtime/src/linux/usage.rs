@@ -18,20 +18,13 @@ pub struct Usage {
     pub threads: u64,
 }
 
-/// Measures containers, each by the PID of its first process, on a worker. `None` if that fails.
-pub(crate) async fn measure<K: Send + 'static>(host: &Host, first: Vec<(K, i32)>) -> Option<Vec<(K, Usage)>> {
+/// Measures containers, each by the PID of its first process, on a worker if possible.
+pub(crate) async fn measure<K: Clone + Send + 'static>(host: &Host, first: Vec<(K, i32)>) -> Vec<(K, Usage)> {
     let disk = std::sync::Arc::clone(&host.disk);
-    let measured = host
-        .workers
-        .run("bosun-usage", move || read_all(&*disk, first))
-        .await;
-    match measured {
-        Ok(measured) => Some(measured),
-        Err(error) => {
-            tracing::warn!(%error, "cannot measure what containers use");
-            None
-        }
-    }
+    let read = move || read_all(&*disk, first);
+    let measured = host.workers.run("bosun-usage", read.clone()).await;
+    // No thread starts while the process table is full, and just then the agent has to find the pod that has filled it.
+    measured.unwrap_or_else(|_| read())
 }
 
 fn read_all<K>(disk: &dyn Disk, first: Vec<(K, i32)>) -> Vec<(K, Usage)> {
@@ -150,7 +143,7 @@ mod tests {
     async fn this_process_uses_something() {
         let own = i32::try_from(std::process::id()).unwrap();
         let measured = measure(&Host::system(), vec![((), own)]).await;
-        let usage = measured.unwrap()[0].1;
+        let usage = measured[0].1;
         assert!(usage.memory_bytes > 100_000 && usage.threads > 0, "{usage:?}");
     }
 }

@@ -390,7 +390,7 @@ impl Runtime for ProcessRuntime {
             .shared
             .runs
             .map_running(|id, container| (id.clone(), pid(container)));
-        measure(&self.shared.host, pids).await
+        Some(measure(&self.shared.host, pids).await)
     }
 
     /// Of a host process, only its output: what it writes outside its volumes cannot be told from other files of the node.

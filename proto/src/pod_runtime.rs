@@ -13,6 +13,8 @@ pub const BUILTIN_RUNTIME: &str = "bosun.dev/builtin-runtime";
 pub const IMAGE_ISOLATION: &str = "bosun.dev/image-isolation";
 /// Part of `status.declaredFeatures` of a node that has host processes, too, and gives each pod from images its own address.
 pub const IMAGE_ADDRESSES: &str = "bosun.dev/image-addresses";
+/// Part of `status.declaredFeatures` of a `mixed` or `builtin` node whose machine can start no container from an image.
+pub const CANNOT_RUN_IMAGES: &str = "bosun.dev/cannot-run-images";
 
 /// The `runtimeClassName` of a pod that asks for its images.
 pub const IMAGE_CLASS: &str = "bosun-image";

@@ -170,6 +170,11 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::ready(PodIsolation::default())
     }
 
+    /// Why this machine can start no container from an image without an engine. `None` for runtimes that never do so.
+    fn image_obstacle(&self) -> impl Future<Output = Option<String>> + Send {
+        std::future::ready(None)
+    }
+
     /// What the running containers use. Omits those that cannot be measured. `None` if nothing can be measured now.
     ///
     /// For `top`, and to find the pod to evict when the machine runs out of something.

@@ -17,7 +17,7 @@ pub struct NodeOffer {
     pub node: Arc<Node>,
     /// What its pods may use together.
     pub allocatable: Arc<ResourceAmounts>,
-    /// It accepts pods and has no taints, so only a lack of room speaks against a pod that does not choose its nodes.
+    /// It accepts pods, has no taints and no trouble with images, so only a lack of room speaks against a pod that does not choose its nodes.
     pub is_open: bool,
 }
 
@@ -26,7 +26,9 @@ impl NodeOffer {
         Self {
             node: Arc::clone(node),
             allocatable: Arc::new(ResourceAmounts::allocatable(node::status(node))),
-            is_open: node::accepts_pods(node) && node::spec(node).taints.is_empty(),
+            is_open: node::accepts_pods(node)
+                && node::spec(node).taints.is_empty()
+                && !node::cannot_run_images(node),
         }
     }
 }

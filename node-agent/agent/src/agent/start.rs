@@ -34,6 +34,7 @@ use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
 use crate::network::{Network, can_have_pod_networks};
 use crate::node::gauge::Gauge;
+use crate::node::image_support;
 use crate::node::isolation::declare_later;
 use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
@@ -135,6 +136,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         isolation.warning,
     );
     let (join_sender, join) = watch::channel(join);
+    image_support::declare(&mut tasks, &config, &runtime, &join_sender, &sessions).await;
     network.request_addresses_later(&node, directory.path(), &join_sender, &sessions);
     if node.has_images && !isolation.is_isolated {
         let declaring = declare_later(

@@ -2,6 +2,7 @@
 
 pub(crate) mod gauge;
 pub(crate) mod health;
+pub(crate) mod image_support;
 pub(crate) mod isolation;
 pub(crate) mod meter;
 pub(crate) mod object;

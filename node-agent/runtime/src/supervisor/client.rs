@@ -443,6 +443,12 @@ impl Runtime for SupervisedRuntime {
         }
     }
 
+    async fn image_obstacle(&self) -> Option<String> {
+        self.images.as_ref()?;
+        let support = self.image_support().await;
+        support.map_or_else(Some, |support| support.obstacle)
+    }
+
     async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
         usage::read(self.open(Purpose::Usage(UsageQuery {})).await.ok()?).await
     }

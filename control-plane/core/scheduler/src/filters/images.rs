@@ -20,6 +20,17 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option
             "node(s) did not have the runtime of the pod's runtimeClassName",
         ));
     }
+    let gets_image = || {
+        requirements
+            .image_need
+            .gets_image(node::runtime(node))
+            .unwrap_or(requirements.has_loaded_image)
+    };
+    if node::cannot_run_images(node) && gets_image() {
+        return Some(Objection::Borrowed(
+            "node(s) couldn't run images (the log of their agent says why)",
+        ));
+    }
     let is_unsuitable = requirements.lacks_image && !node::runs_processes(node);
     is_unsuitable.then_some(Objection::Borrowed(
         "node(s) only ran images, and a container of the pod has none",

@@ -1,5 +1,6 @@
 //! Which of the suitable nodes is best for a pod. Each score is from 0 (worst) to [`SCORE_MAX`].
 
+mod images;
 mod least_allocated;
 mod preferred_affinity;
 mod preferred_taints;
@@ -24,10 +25,13 @@ const PREFERRED_SPREAD_WEIGHT: i64 = 2;
 const PREFERRED_AFFINITY_WEIGHT: i64 = 2;
 /// The weight of untolerated PreferNoSchedule taints.
 const PREFERRED_TAINTS_WEIGHT: i64 = 3;
+/// The weight of a node's ability to run images. It outweighs load and spreading, because the pod may never start elsewhere.
+const IMAGES_WEIGHT: i64 = LEAST_ALLOCATED_WEIGHT + OWNER_SPREAD_WEIGHT + 1;
 
 /// The part of the score that cannot change during a batch.
 pub(crate) fn lasting(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> i64 {
     PREFERRED_AFFINITY_WEIGHT * preferred_affinity::score(requirements, node_info.node)
+        + IMAGES_WEIGHT * images::score(requirements, node_info.node)
         + PREFERRED_TAINTS_WEIGHT * preferred_taints::score(requirements, node_info.node)
 }
 

@@ -17,7 +17,8 @@ use bosun_proto::node_loss::{
     CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION,
 };
 use bosun_proto::pod_runtime::{
-    BUILTIN_RUNTIME, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, MIXED_RUNTIME, NodeRuntime,
+    BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, MIXED_RUNTIME,
+    NodeRuntime,
 };
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
@@ -254,6 +255,11 @@ pub fn runtime(node: &Node) -> NodeRuntime {
 /// Whether the node runs images without an engine.
 pub fn has_builtin_images(node: &Node) -> bool {
     matches!(runtime(node), NodeRuntime::Mixed | NodeRuntime::Builtin)
+}
+
+/// Whether the node's agent has failed to start a trial container from an image.
+pub fn cannot_run_images(node: &Node) -> bool {
+    declares(node, CANNOT_RUN_IMAGES)
 }
 
 /// Whether a pod asks by `runtimeClassName` for something that the node cannot do.

@@ -6,7 +6,7 @@ use bosun_core::state::Write;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::pod_runtime::{
-    BUILTIN_RUNTIME, FROM_IMAGE, IMAGE_ADDRESSES, IMAGE_ISOLATION, MIXED_RUNTIME,
+    BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, FROM_IMAGE, IMAGE_ADDRESSES, IMAGE_ISOLATION, MIXED_RUNTIME,
 };
 use serde_json::json;
 
@@ -14,12 +14,16 @@ use crate::{Fixture, objects_from_yaml};
 
 fn with_node(runtime: &str, features: &[&str]) -> Fixture {
     let mut fixture = Fixture::default();
+    add_node(&mut fixture, "n", runtime, features);
+    fixture
+}
+
+fn add_node(fixture: &mut Fixture, name: &str, runtime: &str, features: &[&str]) {
     let node = format!(
-        "{{apiVersion: v1, kind: Node, metadata: {{name: n}}, status: {{allocatable: {{pods: 9}}, declaredFeatures: {features:?}, \
+        "{{apiVersion: v1, kind: Node, metadata: {{name: {name}}}, status: {{allocatable: {{pods: 9}}, declaredFeatures: {features:?}, \
          conditions: [{{type: Ready, status: 'True'}}], nodeInfo: {{containerRuntimeVersion: '{runtime}://1'}}}}}}"
     );
     fixture.must(vec![Write::Create(objects_from_yaml(&node).unwrap().remove(0))]);
-    fixture
 }
 
 /// Creates three replicas with port 80. Returns the warnings.
@@ -75,6 +79,36 @@ fn placement_and_warnings_follow_from_how_the_node_would_run_the_pod() {
         );
         assert_eq!(placed(&mut fixture).len(), count, "{case:?}");
     }
+}
+
+#[test]
+fn a_node_that_cannot_run_images_gets_only_pods_that_may_do_without() {
+    let command = "command: [x],";
+    for case @ (runtime, of_container, class, count) in [
+        (MIXED_RUNTIME, "", "", 0),
+        (MIXED_RUNTIME, command, "runtimeClassName: bosun-image,", 0),
+        (MIXED_RUNTIME, command, "", 1),
+        (BUILTIN_RUNTIME, command, "", 0),
+        (BUILTIN_RUNTIME, command, "runtimeClassName: bosun-host,", 1),
+    ] {
+        let mut fixture = with_node("process", &[runtime, CANNOT_RUN_IMAGES]);
+        deploy(&mut fixture, of_container, class);
+        assert_eq!(placed(&mut fixture).len(), count, "{case:?}");
+    }
+}
+
+#[test]
+fn a_pod_that_may_need_its_image_prefers_a_node_that_can_run_it() {
+    let mut fixture = with_node("process", &[MIXED_RUNTIME, CANNOT_RUN_IMAGES]);
+    add_node(
+        &mut fixture,
+        "fit",
+        "process",
+        &[BUILTIN_RUNTIME, IMAGE_ADDRESSES],
+    );
+    deploy(&mut fixture, "command: [x],", "");
+    fixture.settle();
+    assert_eq!(fixture.snapshot().pods_on("fit").count(), 3);
 }
 
 #[test]

@@ -7,9 +7,11 @@
 //! starts other threads.
 
 use std::io;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
+use bosun_host::Disk;
 use bosun_images::SubordinateIds;
 use bosun_launcher::{IdMapping, write_file};
 use rustix::fs::{Mode, OFlags, open};
@@ -17,6 +19,7 @@ use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{getgid, getuid};
 use rustix::thread::{CapabilitySet, CapabilitySets, UnshareFlags, capabilities, set_capabilities};
 
+use super::proc::read_proc;
 use super::user::may_change_user;
 
 /// Maps all users and groups of this shell's namespace to themselves in the namespace of process `$1`, as soon as
@@ -55,6 +58,31 @@ pub(crate) fn id_mapping() -> IdMapping {
 /// Whether this process lacks the capability to create mount and PID namespaces, which a user namespace would give it.
 pub(crate) fn is_needed() -> bool {
     !capabilities(None).is_ok_and(|own| own.effective.contains(CapabilitySet::SYS_ADMIN))
+}
+
+/// What a user can do if containers get no namespaces.
+pub(crate) fn advice(disk: &dyn Disk) -> String {
+    let restriction = read_proc(disk, "/proc/sys/kernel/apparmor_restrict_unprivileged_userns");
+    // Root lacks the capability only in a container, which has a profile of its own.
+    let is_refused =
+        restriction.is_some_and(|value| value.trim() == "1") && is_needed() && !getuid().is_root();
+    match std::env::current_exe() {
+        Ok(program) if is_refused => apparmor_advice(&program),
+        _ => "run the agent as root with CAP_SYS_ADMIN, or allow it user namespaces (the sysctls user.max_user_namespaces and \
+              kernel.unprivileged_userns_clone)"
+            .to_owned(),
+    }
+}
+
+/// The packaged profile covers only paths that root owns. With a pattern for home directories, any program could use it.
+fn apparmor_advice(program: &Path) -> String {
+    let program = program.display().to_string().replace('\'', r"'\''");
+    let file = "/etc/apparmor.d/bosun-local";
+    format!(
+        "AppArmor allows user namespaces only to programs with a profile; give this program one, and start it again: \
+         echo 'abi <abi/4.0>, profile bosun-local \"{program}\" flags=(unconfined) {{ userns, }}' | sudo tee {file} && \
+         sudo apparmor_parser --replace {file}"
+    )
 }
 
 /// Moves this process, which must have a single thread, into a user namespace and a mount namespace of its own.
@@ -144,4 +172,22 @@ fn drop_useless_capabilities() -> Result<(), String> {
         inheritable: own.inheritable - useless,
     };
     set_capabilities(None, kept).map_err(|error| format!("capset: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advised_command_writes_a_profile_for_the_path_of_the_program() {
+        let program = "/home/o'neil/my $work/target/debug/bosun";
+        let advice = apparmor_advice(Path::new(program));
+        let echo = &advice[advice.find("echo").unwrap()..advice.find('|').unwrap()];
+        let profile = Command::new("sh").args(["-c", echo]).output().unwrap().stdout;
+        assert!(
+            String::from_utf8(profile)
+                .unwrap()
+                .contains(&format!(" \"{program}\" "))
+        );
+    }
 }

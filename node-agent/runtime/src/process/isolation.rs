@@ -21,12 +21,13 @@ use crate::linux::namespaces::{OwnNamespaces, enter_mounts_of, enter_new, on_own
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::propagation::detached_peer;
 use crate::linux::user::{ids_of, may_run_as};
+use crate::linux::user_namespace;
 use crate::mount::Propagation;
 use crate::volumes::{VolumeMount, Volumes, is_there_already, open_source};
 
 /// What this machine allows.
 pub(super) struct Isolation {
-    /// Why nothing can be mounted; `None` if mounts work.
+    /// Why nothing can be mounted, and the cure; `None` if mounts work.
     obstacle: Option<String>,
     /// Absent where containers see the node's processes.
     pub(super) init: Option<Arc<InitProgram>>,
@@ -67,7 +68,12 @@ impl Isolation {
             "whether containers can have their own mounts and PID namespace"
         );
         Self {
-            obstacle,
+            obstacle: obstacle.map(|reason| {
+                format!(
+                    "{reason}; only a hostPath at its own path works; {}",
+                    user_namespace::advice(&*host.disk)
+                )
+            }),
             shared_processes: init.as_ref().err().cloned(),
             init: init.ok(),
             own_namespaces,
@@ -201,10 +207,7 @@ impl Isolation {
             }
             // Containers work without the file for their termination message. The agent reports the missing aliases.
             Some(_) if spec.mounts.iter().all(is_there_already) => Ok(false),
-            Some(obstacle) => Err(format!(
-                "volumes cannot be mounted on this node: {obstacle}; run the agent with CAP_SYS_ADMIN or where user namespaces are \
-                 allowed, or give a hostPath volume the same path in the container as on the node"
-            )),
+            Some(obstacle) => Err(format!("volumes cannot be mounted on this node: {obstacle}")),
         }
     }
 }

@@ -2,26 +2,20 @@
 
 use std::sync::Arc;
 
-use bosun_launcher::IdMapping;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::attach::AttachedClients;
 use super::exec::EXEC_STARTS_MAX;
 use super::launch::Launched;
-use super::{ProcessContainer, Recovered, Shared, background, images, monitor};
+use super::{ProcessContainer, Recovered, Shared, background, failure_hint, images, monitor};
 use crate::container::{ContainerId, ContainerSpec, RuntimeEvent, StopSignal};
 use crate::exit::{Ended, StartError};
 use crate::lease_enforcement;
 use crate::linux::cgroups::ControlGroup;
 use crate::linux::freezer::Freezer;
-use crate::linux::user_namespace;
 use crate::logs::writer::LogWriter;
 use crate::mount::TerminationMessage;
 use crate::streams::{ExecInput, INPUT_CHUNKS_MAX};
-
-/// The message of a container from an image that has failed where it could not change its user.
-const SINGLE_USER: &str = "on this node, a container has only one user, so chown and su fail; if that is the cause, install the package \
-                           uidmap and give the agent's user ranges in /etc/subuid and /etc/subgid, or set runAsUser";
 
 /// A container that runs.
 pub(super) struct StartedContainer {
@@ -38,15 +32,10 @@ pub(super) struct StartedContainer {
 pub(super) async fn run(shared: Arc<Shared>, spec: ContainerSpec) {
     let id = spec.id.clone();
     let has_image = spec.root.is_some();
-    let may_lack_users =
-        has_image && spec.user.is_none() && user_namespace::id_mapping() == IdMapping::Single;
+    let hint = failure_hint::of_spec(&spec);
     let mut ended = start_and_monitor(&shared, spec).await;
-    if let Some(ended) = ended.as_mut().filter(|_| may_lack_users)
-        && ended.exit_code != 0
-        && ended.signal == 0
-        && ended.message.is_empty()
-    {
-        SINGLE_USER.clone_into(&mut ended.message);
+    if let Some(ended) = &mut ended {
+        failure_hint::add(&shared, &id, ended, hint).await;
     }
     if shared.runs.end(&id, ended.as_ref()) {
         shared.remove(&id.pod_uid);

@@ -9,6 +9,7 @@
 mod attach;
 mod background;
 mod exec;
+mod failure_hint;
 mod images;
 mod isolation;
 mod launch;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::future::{Ready, ready};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use super::lifecycle::StartedContainer;
 use super::standard_streams::{feed, receiver};
 use super::{ProcessContainer, Shared, background};
 use crate::container::{ContainerId, StopSignal};
+use crate::error::StreamError;
 use crate::exit::{Ended, KILLED};
 use crate::linux::cgroups::ControlGroup;
 use crate::linux::escaped_processes::kill_marked;
@@ -308,12 +310,19 @@ impl Shared {
         has_failed: bool,
     ) -> String {
         let file = wanted.path.is_some().then(|| self.volumes.message_path(id));
-        let output = (wanted.or_output && has_failed).then(|| {
-            let path = run_path(&self.logs_root, id);
-            let lines = logs::read(&self.host.disk, path, None, &termination_message::last_lines());
-            std::future::ready(Ok(lines))
-        });
+        let output = (wanted.or_output && has_failed).then(|| self.last_lines(id));
         termination_message::read(&*self.host.disk, file, output).await
+    }
+
+    /// The output of an ended container, for [`termination_message::read`].
+    pub(super) fn last_lines(&self, id: &ContainerId) -> Ready<Result<logs::LogStream, StreamError>> {
+        let path = run_path(&self.logs_root, id);
+        ready(Ok(logs::read(
+            &self.host.disk,
+            path,
+            None,
+            &termination_message::last_lines(),
+        )))
     }
 }
 

@@ -184,9 +184,9 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
     if let Err(StartError::NoUserNamespace(reason)) = &started {
         tracing::warn!(
             reason,
+            advice = %user_namespace::advice(&*host.disk),
             "containers see all processes of this user, can end them, and cannot have volumes: the agent lacks CAP_SYS_ADMIN, \
-             and this machine allows it no user namespaces; allow them (on Ubuntu, by the AppArmor profile in the .deb), \
-             or run the agent as root with CAP_SYS_ADMIN"
+             and this machine allows it no user namespaces"
         );
         return start_program(host, &directory, kind, None).await.map(drop);
     }

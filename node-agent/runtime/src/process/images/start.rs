@@ -143,10 +143,8 @@ pub(in crate::process) fn start_command(
 /// Takes an empty container up to the execution of its program. Returns what its isolation has lacked.
 pub(super) fn trial(shared: &Shared, recovered: &Recovered) -> Result<Option<String>, String> {
     if let Some(reason) = &recovered.isolation.shared_processes {
-        return Err(format!(
-            "containers get no namespaces here: {reason}; run the agent as root with CAP_SYS_ADMIN, or allow it user namespaces \
-             (the sysctls user.max_user_namespaces and kernel.unprivileged_userns_clone; on Ubuntu, the AppArmor profile in the .deb)"
-        ));
+        let advice = user_namespace::advice(&*shared.host.disk);
+        return Err(format!("containers get no namespaces here: {reason}; {advice}"));
     }
     let mut spec = ContainerSpec::default();
     // Several threads may try at once.

@@ -1,48 +1,125 @@
 //! Nodes that run short of something.
 
+use std::path::Path;
+use std::process::Command;
+
+use bosun_images_testing::TestImage;
+use rustix::process::Signal;
 use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::manifests::{WAIT, pod};
 use crate::needs;
-use crate::program::text;
+use crate::program::{Program, spin, text};
 use crate::small_disk::SmallDisk;
 
+/// A node with 64 MiB and 3,000 inodes. Its pod `modest` uses 1 MiB.
+struct SmallNode {
+    agent: Option<Program>,
+    disk: SmallDisk,
+    cluster: Cluster,
+}
+
+impl SmallNode {
+    fn start() -> Self {
+        let cluster = Cluster::of_server_alone();
+        let disk = SmallDisk::mount(&cluster.place, 64);
+        needs::success(
+            Command::new("mount").args(["-o", "remount,nr_inodes=3000", &disk.0]),
+            "permission to remount a tmpfs",
+        );
+        let agent = cluster.begin(&format!(
+            "agent --network relay --node-name small --runtime builtin --registry-mirror none --data-dir {}/agent",
+            disk.0
+        ));
+        cluster.wait("node/small", "create");
+        cluster.wait("node/small", "condition=Ready");
+        let archive = TestImage::busybox().docker_archive("busybox:latest");
+        cluster.ok(&format!(
+            "image load {}",
+            cluster.place.file("image.tar", archive)
+        ));
+        let node = Self {
+            agent: Some(agent),
+            disk,
+            cluster,
+        };
+        node.run("modest", "dd if=/dev/zero of=/volume/file bs=1M count=1");
+        node.cluster.wait("pod/modest", "condition=Ready");
+        node
+    }
+
+    /// Creates a pod with an emptyDir, which stays after the script.
+    fn run(&self, name: &str, script: &str) {
+        let mut pod = pod(name, &format!("trap 'exit 0' TERM; {script}; {WAIT}"));
+        pod["metadata"]["annotations"] = json!({"bosun.dev/on-node-loss": "wait"});
+        pod["spec"]["volumes"] = json!([{"name": "v", "emptyDir": {}}]);
+        pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/volume"}]);
+        self.cluster.apply(pod);
+    }
+
+    fn wait_until_shown(&self, what: &str, part: &str) {
+        spin(part, || self.cluster.get(what).to_string().contains(part));
+    }
+
+    fn check_that_only_greedy_is_evicted(&self, resource: &str) {
+        let message = format!("The node was low on resource: {resource}.");
+        self.cluster.wait_field("pod/greedy", ".status.phase", "Failed");
+        let status = &self.cluster.get("pod/greedy")["status"];
+        assert_eq!(status["reason"], "Evicted");
+        assert_eq!(status["message"], message);
+        self.wait_until_shown("events", &format!("{message} Pod default/greedy uses "));
+        self.cluster.wait("node/small", "condition=DiskPressure");
+        assert_eq!(self.cluster.get("pod/modest")["status"]["phase"], "Running");
+    }
+}
+
+impl Drop for SmallNode {
+    fn drop(&mut self) {
+        if let Some(mut agent) = self.agent.take() {
+            agent.renew_deadline();
+            agent.signal(Signal::TERM);
+            agent.end();
+        }
+    }
+}
+
 #[test]
-fn a_pod_that_fills_the_disk_of_its_node_is_evicted() {
-    needs::container_namespaces();
-    let cluster = Cluster::of_server_alone();
-    let disk = SmallDisk::mount(&cluster.place, 64);
-    let agent = format!(
-        "agent --network relay --node-name small --runtime process --data-dir {}/agent",
-        disk.0
-    );
-    let agent = cluster.begin(&agent);
-    cluster.wait("node/small", "create");
-    cluster.wait("node/small", "condition=Ready");
-    let wait = format!("trap 'exit 0' TERM; {WAIT}");
-    cluster.apply(pod("modest", &wait));
-    cluster.wait("pod/modest", "condition=Ready");
-    let volume = text(&cluster.place.path("volume"));
-    let mut greedy = pod(
-        "greedy",
-        &format!("dd if=/dev/zero of={volume}/file bs=1M count=60; {wait}"),
-    );
-    greedy["spec"]["volumes"] = json!([{"name": "v", "emptyDir": {}}]);
-    greedy["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": volume}]);
-    cluster.apply(greedy);
-    cluster.wait_field("pod/greedy", ".status.reason", "Evicted");
-    let status = &cluster.get("pod/greedy")["status"];
-    assert_eq!(status["phase"], "Failed");
-    assert_eq!(
-        status["message"],
-        "The node was low on resource: ephemeral-storage."
-    );
-    assert_eq!(cluster.get("pod/modest")["status"]["phase"], "Running");
-    cluster.wait("node/small", "condition=DiskPressure");
-    cluster.ok("delete pod modest greedy");
-    agent.signal(rustix::process::Signal::TERM);
-    agent.end().succeeded();
+fn a_pod_that_fills_the_disk_with_its_own_files_is_evicted() {
+    let node = SmallNode::start();
+    node.run("greedy", "dd if=/dev/zero of=/file bs=1M count=64");
+    node.check_that_only_greedy_is_evicted("ephemeral-storage");
+}
+
+#[test]
+fn a_pod_that_uses_up_the_inodes_is_evicted() {
+    let node = SmallNode::start();
+    node.run("greedy", "touch $(seq 3000) 2>/dev/null");
+    node.check_that_only_greedy_is_evicted("inodes");
+}
+
+#[test]
+fn no_pod_is_evicted_for_files_outside_bosun() {
+    let node = SmallNode::start();
+    node.disk.fill_bytes();
+    node.wait_until_shown("node/small", "evicting a pod would not help");
+    assert_eq!(node.cluster.get("pod/modest")["status"]["phase"], "Running");
+}
+
+#[test]
+fn an_eviction_frees_the_disk_while_no_server_answers() {
+    let mut node = SmallNode::start();
+    node.run("greedy", "true");
+    node.cluster.wait("pod/greedy", "condition=Ready");
+    let greedy = node.cluster.get("pod/greedy");
+    let uid = greedy["metadata"]["uid"].as_str().unwrap();
+    let file = Path::new(&node.disk.0).join(format!("agent/volumes/{uid}/v/file"));
+    node.cluster.kill_9();
+    let error = std::fs::write(&file, vec![0; 64 << 20]).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+    spin("the emptyDir is removed", || !file.exists());
+    node.cluster.restart_server("");
+    node.check_that_only_greedy_is_evicted("ephemeral-storage");
 }
 
 #[test]

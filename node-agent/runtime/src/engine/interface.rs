@@ -82,7 +82,7 @@ pub(crate) trait Engine: Sandboxes + Images + Send + Sync + 'static {
         runs: StillRuns,
     ) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
 
-    /// The disk space that a container uses outside its volumes, in bytes. `None` if the engine does not say it now.
+    /// The disk space that a container uses outside its volumes. `None` if the engine does not say it now.
     ///
     /// Only the engine knows where the writable layer is.
     fn disk_usage(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Option<Taken>> + Send;

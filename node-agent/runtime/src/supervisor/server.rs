@@ -421,8 +421,8 @@ impl<R: Backend> Connection<R> {
             }
             Some(hello::Purpose::Usage(_)) => usage::serve(self.stream, self.runtime.usage().await).await,
             Some(hello::Purpose::Disk(query)) => {
-                let bytes = self.runtime.disk_usage(&messages::decode_id(query.id)).await;
-                usage::serve_disk(self.stream, bytes).await;
+                let taken = self.runtime.disk_usage(&messages::decode_id(query.id)).await;
+                usage::serve_disk(self.stream, taken).await;
             }
             Some(hello::Purpose::Watchdog(query)) => self.watchdog.serve(self.stream, query).await,
             Some(hello::Purpose::TakeOver(take_over)) => self.serve_agent(take_over.end_with_agent).await,

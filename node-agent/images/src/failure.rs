@@ -27,6 +27,8 @@ pub(crate) enum Cause {
     NoConnection,
     /// Removing unused images might help.
     DiskFull,
+    /// The server limits requests. Fewer connections might work.
+    Throttled,
     Other,
 }
 

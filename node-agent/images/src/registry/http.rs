@@ -33,7 +33,7 @@ const RETRY_PAUSES: [Duration; 3] = [
     Duration::from_secs(3),
 ];
 /// If a server asks for a longer pause, the pull fails, so that the pod shows the reason.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
+pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 
 /// The connections of a store. They hold no logins, tokens or cookies, so all pods share them.
 pub(crate) struct Clients {

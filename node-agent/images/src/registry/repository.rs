@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::challenge::{self, Challenge};
 use super::endpoints::{Endpoint, Registries, authority};
-use super::http::{Clients, document, header, retry_after};
+use super::http::{Clients, RETRY_AFTER_MAX, document, header, retry_after};
 use crate::digest::Digest;
 use crate::failure::{Cause, Failure};
 use crate::interface::Credential;
@@ -263,9 +263,12 @@ impl<'a> Repository<'a> {
             (429, _) => "; log in for a higher limit, or use --registry-mirror",
             _ => "",
         };
-        // Registries also hide private repositories behind 404.
-        let is_refused = matches!(status.as_u16(), 400..=404);
-        let cause = if is_refused { Cause::Refused } else { Cause::Other };
+        let cause = match status.as_u16() {
+            // Registries also hide private repositories behind 404.
+            400..=404 => Cause::Refused,
+            429 | 503 if pause.is_none_or(|pause| pause <= RETRY_AFTER_MAX) => Cause::Throttled,
+            _ => Cause::Other,
+        };
         Failure {
             is_absent: matches!(status.as_u16(), 401 | 403 | 404),
             ..Failure::new(cause, message.concat() + cure)

@@ -75,18 +75,19 @@ impl Pull {
             Source::Registry(_) => contents.layers.len().min(LAYERS_AT_ONCE_MAX),
             Source::Archive { .. } => 1,
         };
-        let mut fetched = attempt().run(at_once).await;
-        if fetched
-            .as_ref()
-            .is_err_and(|failure| failure.cause == Cause::DiskFull)
-        {
-            let has_made_room = self.store.remove_unused(Duration::ZERO).await;
-            // One layer at a time needs no temporary files.
-            if has_made_room || at_once > 1 {
-                fetched = attempt().run(1).await;
-            }
+        let Err(failure) = attempt().run(at_once).await else {
+            return Ok(pin);
+        };
+        // One layer at a time needs no temporary files, and only one connection.
+        let may_work_one_by_one = match failure.cause {
+            Cause::DiskFull => self.store.remove_unused(Duration::ZERO).await || at_once > 1,
+            Cause::Throttled => at_once > 1,
+            Cause::Refused | Cause::NoConnection | Cause::Other => false,
+        };
+        if !may_work_one_by_one {
+            return Err(failure);
         }
-        fetched.map(|()| pin)
+        attempt().run(1).await.map(|()| pin)
     }
 }
 

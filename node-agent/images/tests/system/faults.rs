@@ -190,3 +190,22 @@ async fn a_damaged_store_is_repaired_by_the_next_pull() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_throttled_pull_goes_on_one_layer_at_a_time() {
+    let rig = Rig::new();
+    let app = image(&["a", "b"]);
+    rig.registry.push("t/app", &app);
+    let second = digest(&app.blobs()[1]);
+    // The first request and its three retries.
+    let mut refusals = 0..4;
+    rig.registry.intercept(move |request, usual| {
+        if request.path.ends_with(&second) && refusals.next().is_some() {
+            Reply::new(429, "").header("retry-after", "0")
+        } else {
+            usual
+        }
+    });
+    rig.get("t/app", IfMissing).await.unwrap();
+    assert_eq!(rig.downloads(&app.blobs()[0]), 1);
+}

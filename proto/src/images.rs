@@ -6,6 +6,9 @@ use crate::{Key, Kind, Object};
 /// The size of the parts in which an archive travels.
 pub const ARCHIVE_CHUNK_BYTES: usize = 64 * 1024;
 
+/// An annotation on the objects that an upload returns: why the image may not run. It is for the user, and need not be stored.
+pub const UPLOAD_WARNING: &str = "bosun.dev/upload-warning";
+
 /// The key of the LoadedImage that a container with this image would get. All spellings of a name have the same key.
 pub fn loaded_key(namespace: &str, image: &str) -> Key {
     let hub = ["docker.io/", "index.docker.io/"];

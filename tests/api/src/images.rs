@@ -5,6 +5,7 @@ use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DialogueInput, DialogueOutput, UploadImageRequest};
 use bosun_proto::core_v1::Node;
+use bosun_proto::images::UPLOAD_WARNING;
 use bosun_proto::node::node_images_client::NodeImagesClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{DialogueRelay, FetchArchiveRequest, JoinRequest, OpenArchive, SessionEvent};
@@ -88,13 +89,18 @@ async fn an_archive_is_uploaded_again_after_a_break_and_goes_only_to_nodes_that_
         drop(accept(&server, &mut first).await);
         let (_, output, mut input) = accept(&server, &mut first).await;
         assert_eq!(next(&mut input).await.input, Some(Input::Data("abc".into())));
-        for said in [Output::Data("docker.io/team/app:1".into()), Output::ExitCode(0)] {
+        for said in [
+            Output::Stderr("wrong CPU".into()),
+            Output::Data("docker.io/team/app:1".into()),
+            Output::ExitCode(0),
+        ] {
             output.send(relay(Some(said))).await.expect("it is open");
         }
         input
     });
-    let image = images.expect("the second attempt works").remove(0).into();
-    soon(server.client.create(&image, false))
+    let image = images.expect("the second attempt works").remove(0);
+    assert_eq!(image.metadata().annotations[UPLOAD_WARNING], "wrong CPU");
+    soon(server.client.create(&image.into(), false))
         .await
         .expect("it is valid");
 

@@ -6,7 +6,7 @@ use crate::output::live_lines::LiveLines;
 use crate::output::terminal::print_line;
 use anyhow::{Result, bail, ensure};
 use bosun_client::{ApiError, Client, PatchKind};
-use bosun_proto::images::image_of;
+use bosun_proto::images::{UPLOAD_WARNING, image_of};
 use bosun_proto::images_v1::{ImageCopy, LoadedImage};
 use bosun_proto::{Object, Resource as _};
 use serde_json::json;
@@ -24,7 +24,7 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
     let mut lines = LiveLines::new(context.terminal);
     let parts = || archive.parts(namespace, &name);
     let mut upload = Box::pin(client.upload_image(&parts));
-    let images = loop {
+    let mut images = loop {
         match timeout(PROGRESS_INTERVAL, &mut upload).await {
             Ok(Err(error)) if error.is_unknown_call() => {
                 bail!("the server is too old for loaded images: upgrade all servers")
@@ -33,7 +33,11 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
             Err(_) => lines.draw(vec![archive.progress()]),
         }
     };
-    for image in &images {
+    lines.clear();
+    for image in &mut images {
+        if let Some(warning) = image.metadata_mut().annotations.remove(UPLOAD_WARNING) {
+            context.terminal.warning(&warning);
+        }
         write(&client, &image.clone().into()).await?;
     }
     for image in &images {

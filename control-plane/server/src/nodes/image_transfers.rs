@@ -8,7 +8,7 @@ use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DialogueInput, UploadImageRequest};
 use bosun_proto::core_v1::{Namespace, Node};
-use bosun_proto::images::{copies, image_of, loaded_key};
+use bosun_proto::images::{UPLOAD_WARNING, copies, image_of, loaded_key};
 use bosun_proto::images_v1::{LoadedImage, LoadedImageSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::node_images_server::NodeImages;
@@ -64,6 +64,7 @@ impl ImageTransfers {
         let namespace = first.namespace.clone();
         let open = OpenArchive {
             image: first.image.clone(),
+            accepts_warnings: true,
             ..open_archive(&namespace, &spec)
         };
         let input = stream::iter([Ok(first)])
@@ -75,14 +76,16 @@ impl ImageTransfers {
         let retry = |problem| status_of(Refusal::Unavailable(problem));
         let mut output = self.open(&node, open, input.boxed()).await.map_err(retry)?;
         let mut images = Vec::new();
+        let mut warning = None;
         while images.len() <= NAMES_MAX {
             match output.try_next().await? {
                 Some(Output::Data(name)) => {
                     let key = loaded_key(&namespace, &String::from_utf8_lossy(&name));
-                    images.push(new_image(&key, &spec).map_err(status_of)?);
+                    images.push(new_image(&key, &spec, warning.take()).map_err(status_of)?);
                 }
+                Some(Output::Stderr(text)) => warning = Some(String::from_utf8_lossy(&text).into_owned()),
                 Some(Output::ExitCode(0)) => return Ok(images),
-                Some(Output::ExitCode(_) | Output::Stderr(_) | Output::End(_)) | None => {
+                Some(Output::ExitCode(_) | Output::End(_)) | None => {
                     return Err(retry(format!("node {node} was lost during the upload")));
                 }
             }
@@ -230,7 +233,7 @@ fn open_archive(namespace: &str, spec: &LoadedImageSpec) -> OpenArchive {
     }
 }
 
-fn new_image(key: &Key, spec: &LoadedImageSpec) -> Result<LoadedImage, Refusal> {
+fn new_image(key: &Key, spec: &LoadedImageSpec, warning: Option<String>) -> Result<LoadedImage, Refusal> {
     if LoadedImage::name_problem(&key.name).is_some() {
         let image = image_of(&key.name);
         return Err(Refusal::BadRequest(format!(
@@ -241,6 +244,10 @@ fn new_image(key: &Key, spec: &LoadedImageSpec) -> Result<LoadedImage, Refusal> 
         metadata: Some(ObjectMeta {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
+            annotations: warning
+                .into_iter()
+                .map(|text| (UPLOAD_WARNING.to_owned(), text))
+                .collect(),
             ..ObjectMeta::default()
         }),
         spec: Some(spec.clone()),

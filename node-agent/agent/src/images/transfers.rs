@@ -14,7 +14,7 @@ use bosun_proto::api::{DialogueInput, DialogueOutput};
 use bosun_proto::images::ARCHIVE_CHUNK_BYTES;
 use bosun_proto::node::node_images_client::NodeImagesClient;
 use bosun_proto::node::{DialogueRelay, FetchArchiveRequest, OpenArchive, WantedImages};
-use bosun_runtime::images::{Progress, PullPolicy, Request, full_name};
+use bosun_runtime::images::{Image, Progress, PullPolicy, Request, full_name};
 use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -94,11 +94,11 @@ impl Images {
     /// Sends or receives an archive for a server.
     pub(crate) async fn serve(self: Arc<Self>, open: OpenArchive) {
         let archive = Archive {
-            namespace: open.namespace,
-            sha256: open.sha256,
+            namespace: open.namespace.clone(),
+            sha256: open.sha256.clone(),
             size_bytes: open.size_bytes.unsigned_abs(),
         };
-        let mut relay = match self.open_relay(open.relay_id).await {
+        let mut relay = match self.open_relay(open.relay_id.clone()).await {
             Ok(relay) => relay,
             Err(problem) => return tracing::debug!(problem, "cannot open a stream to the server"),
         };
@@ -106,7 +106,7 @@ impl Images {
         let result = match (self.transfers.try_acquire(), open.send_from) {
             (Err(_), _) => Err(format!("it transfers {TRANSFERS_MAX} archives already")),
             (Ok(_permit), Some(offset)) => self.send(&archive, offset, &mut relay).await,
-            (Ok(_permit), None) => self.take_upload(&archive, &open.image, &mut relay).await,
+            (Ok(_permit), None) => self.take_upload(&archive, &open, &mut relay).await,
         };
         let is_new = result.is_ok() && open.send_from.is_none();
         if timeout(STALL_TIMEOUT, relay.close(result)).await.is_err() {
@@ -137,7 +137,12 @@ impl Images {
         }
     }
 
-    async fn take_upload(&self, archive: &Archive, image: &str, relay: &mut Relay) -> Result<(), String> {
+    async fn take_upload(
+        &self,
+        archive: &Archive,
+        open: &OpenArchive,
+        relay: &mut Relay,
+    ) -> Result<(), String> {
         self.archives.require_room(archive.size_bytes).await?;
         relay.send(None).await?;
         let draft = self
@@ -151,19 +156,28 @@ impl Images {
         let chunks = tokio_stream::StreamExt::map_while(chunks, std::convert::identity).boxed();
         let stored = async {
             self.archives.complete(archive, &draft, chunks).await?;
-            let names = self.unpack_all(&draft, image).await?;
-            self.archives.publish(archive, &draft).await.map(|()| names)
+            let images = self.unpack_all(&draft, &open.image).await?;
+            self.archives.publish(archive, &draft).await.map(|()| images)
         };
-        let names = stored.await;
+        let images = stored.await;
         self.archives.discard(&draft).await;
-        for name in names? {
+        for (name, image) in images? {
+            if open.accepts_warnings
+                && let Some(mismatch) = image.config.platform_mismatch()
+            {
+                let warning = format!(
+                    "node {} can run {name} only with an emulator: {mismatch}; build it with `docker build --platform`",
+                    self.node
+                );
+                relay.send(Some(Output::Stderr(warning.into()))).await?;
+            }
             relay.send(Some(Output::Data(name.into()))).await?;
         }
         relay.send(Some(Output::ExitCode(0))).await
     }
 
-    /// Proves that the images of an archive are usable, and returns their names. `image` is empty, or replaces these names.
-    async fn unpack_all(&self, draft: &Path, image: &str) -> Result<Vec<String>, String> {
+    /// Proves that the images of an archive are usable, and returns them with their names. `image` is empty, or replaces these names.
+    async fn unpack_all(&self, draft: &Path, image: &str) -> Result<Vec<(String, Image)>, String> {
         let names = match image {
             "" => self.store.archive_names(draft).await?,
             image => vec![full_name(image)?],
@@ -173,6 +187,7 @@ impl Images {
         }
         // No pod has this namespace, so none gets the images before the client has written their objects.
         let namespace = draft.display().to_string();
+        let mut images = Vec::new();
         for name in &names {
             let request = Request {
                 name: name.clone(),
@@ -183,10 +198,11 @@ impl Images {
             self.store.set_archive(&namespace, name, Some(draft.to_owned()));
             let unpacked = self.store.get(request, &Progress::default()).await;
             self.store.set_archive(&namespace, name, None);
-            unpacked
+            let unpacked = unpacked
                 .map_err(|error| format!("node {} cannot unpack {name}: {}", self.node, problem_of(error)))?;
+            images.push((name.clone(), unpacked));
         }
-        Ok(names)
+        Ok(images)
     }
 
     async fn open_relay(&self, relay_id: String) -> Result<Relay, String> {

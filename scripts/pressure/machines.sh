@@ -73,7 +73,7 @@ boot() {
 
 # start_machine NUMBER
 start_machine() {
-    mkfs.ext4 -q -m 0 -N 8000 ~/image 640M >/dev/null
+    mkfs.ext4 -q -m 0 -N 16000 ~/image 640M >/dev/null
     mount --mkdir -o loop ~/image ~/"disk-$1"
     rm ~/image
     ip netns add "machine-$1"

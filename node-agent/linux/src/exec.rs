@@ -8,6 +8,7 @@ use std::process::Command;
 
 /// Replaces this process like [`CommandExt::exec`], but neither searches PATH nor falls back to a shell. The program inherits no
 /// variables. `name` becomes its argument 0.
+#[must_use]
 pub fn exec_without_shell(mut command: Command, name: &OsStr) -> io::Error {
     let program = command.get_program().as_bytes().to_vec();
     let arguments = std::iter::once(name).chain(command.get_args());

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::manifests::job;
 use crate::needs;
-use crate::program::TestDirectory;
+use crate::program::{Program, TestDirectory, spin};
 
 /// A registry whose image `app` has a program that no node has.
 fn registry() -> Registry {
@@ -104,4 +104,25 @@ fn a_loaded_image_is_used_although_the_node_has_the_program() {
         cluster.ok(&format!("image load -n {namespace} {archive}"));
         assert_eq!(output_of(&cluster, expected, &container), expected);
     }
+}
+
+#[test]
+fn a_node_that_cannot_run_images_leaves_their_pods_to_others() {
+    needs::root();
+    let cluster = Cluster::of_server_alone();
+    let start = format!(
+        "mkdir -p {data}/containers; mount -t tmpfs -o ro none {data}/containers
+         BOSUN_SERVER={server} exec {program} agent --runtime mixed --network off --registry-mirror none --data-dir {data}",
+        data = cluster.place.path("agent").display(),
+        server = cluster.address(),
+        program = env!("CARGO_BIN_EXE_bosun"),
+    );
+    let line = format!("--mount sh -e {}", cluster.place.file("start", start));
+    let _agent = Program::start(cluster.place.command("unshare", &line), &line, "");
+    let of_host = json!({"name": "main", "command": ["echo", "a"]});
+    assert_eq!(output_of(&cluster, "host", &of_host), "a");
+    cluster.apply(job_of("image", &json!({"name": "main", "image": "app"})));
+    spin("the scheduler's reason", || {
+        cluster.ok("get pods -o json").contains("couldn't run images")
+    });
 }

@@ -81,6 +81,26 @@ fn containers_have_processes_and_volumes_of_their_own_if_root_may_not_mount() {
     }
 }
 
+/// A new network namespace has the kernel's default for low ports, whatever the machine has.
+#[test]
+fn a_refused_port_names_the_cure() {
+    needs::root();
+    let place = TestDirectory::new();
+    let mut manifest = job("web", "busybox httpd -f -p 127.0.0.1:80");
+    manifest["spec"]["backoffLimit"] = json!(0);
+    place.file("web.yaml", manifest.to_string());
+    let start = format!(
+        "cd {directory}; cp {program} bosun; chown -R {USER}:{USER} .; busybox ip link set lo up
+         exec setpriv --reuid {USER} --regid {USER} --clear-groups ./bosun run web.yaml",
+        directory = text(&place.path("")),
+        program = env!("CARGO_BIN_EXE_bosun"),
+    );
+    let line = format!("--net sh -e {}", place.file("start", start));
+    let output = Program::start(place.command("unshare", &line), &line, "").end();
+    let said = format!("{}{}", output.stdout, output.stderr);
+    assert!(said.contains("ip_unprivileged_port_start=80"), "{said}");
+}
+
 fn as_this_user(command: Command) -> Command {
     command
 }

@@ -63,7 +63,7 @@ pub struct Welcome {
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
     /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
     /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target,
-    /// 13 for WatchdogQuery.
+    /// 13 for WatchdogQuery, 14 for oom_score_adj.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -75,6 +75,9 @@ pub struct Welcome {
     /// No container can be paused. Supervisors from before this field do not say it.
     #[prost(bool, tag = "7")]
     pub cannot_pause: bool,
+    /// Which of cpu, memory and pids cannot be limited. Supervisors from before this field do not say it.
+    #[prost(string, repeated, tag = "8")]
+    pub missing_controllers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Welcome {
     const NAME: &'static str = "Welcome";
@@ -267,6 +270,9 @@ pub struct StartContainer {
     /// The container whose processes it sees. Supervisors from before this field say less than 12 as their abilities.
     #[prost(message, optional, tag = "29")]
     pub target: ::core::option::Option<ContainerId>,
+    /// Supervisors from before this field say less than 14 as their abilities. They pass on their own value, which no agent has lowered.
+    #[prost(int32, tag = "30")]
+    pub oom_score_adj: i32,
 }
 impl ::prost::Name for StartContainer {
     const NAME: &'static str = "StartContainer";
@@ -691,7 +697,7 @@ impl ::prost::Name for ContainerUsage {
         "/bosun.supervisor.v1.ContainerUsage".into()
     }
 }
-/// Asks how much disk space a running container uses. If that cannot be measured, the supervisor closes the connection.
+/// Asks how much disk space a container uses. If that cannot be measured, the supervisor closes the connection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DiskQuery {
     #[prost(message, optional, tag = "1")]
@@ -712,6 +718,9 @@ pub struct DiskUsage {
     /// Its output and its writable layer, without volumes.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
+    /// Of its writable layer. 0 with Docker, and from supervisors of 0.4.0.
+    #[prost(uint64, tag = "2")]
+    pub inodes: u64,
 }
 impl ::prost::Name for DiskUsage {
     const NAME: &'static str = "DiskUsage";

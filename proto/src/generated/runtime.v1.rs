@@ -655,6 +655,8 @@ pub struct LinuxContainerResources {
     pub cpu_shares: i64,
     #[prost(int64, tag = "4")]
     pub memory_limit_in_bytes: i64,
+    #[prost(int64, tag = "5")]
+    pub oom_score_adj: i64,
 }
 impl ::prost::Name for LinuxContainerResources {
     const NAME: &'static str = "LinuxContainerResources";
@@ -1085,6 +1087,8 @@ impl ::prost::Name for ContainerStats {
 pub struct FilesystemUsage {
     #[prost(message, optional, tag = "3")]
     pub used_bytes: ::core::option::Option<UInt64Value>,
+    #[prost(message, optional, tag = "4")]
+    pub inodes_used: ::core::option::Option<UInt64Value>,
 }
 impl ::prost::Name for FilesystemUsage {
     const NAME: &'static str = "FilesystemUsage";

@@ -86,6 +86,8 @@ pub struct ContainerSpec {
     pub stop_signal: Option<i32>,
     /// The user that it runs as; that of the runtime if absent.
     pub user: Option<User>,
+    /// The name of the image's user, if [`Self::user`] has only a group. Engines take a group without a user for root.
+    pub user_name: Option<String>,
     /// What it may do. Without an image, only the groups count.
     pub security: SecurityOptions,
     /// It has standard input. Without it, the input is empty.
@@ -94,6 +96,21 @@ pub struct ContainerSpec {
     pub stdin_once: bool,
     /// It has a terminal.
     pub tty: bool,
+}
+
+impl ContainerSpec {
+    /// The user in an image, as `USER[:GROUP]`. `None` leaves both to the image.
+    pub(crate) fn user_in_image(&self) -> Option<String> {
+        let User { uid, gid } = self.user?;
+        let user = self
+            .user_name
+            .clone()
+            .unwrap_or_else(|| uid.unwrap_or(0).to_string());
+        Some(match gid {
+            Some(gid) => format!("{user}:{gid}"),
+            None => user,
+        })
+    }
 }
 
 /// An image in the node's store.

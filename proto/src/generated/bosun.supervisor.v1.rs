@@ -552,12 +552,15 @@ impl ::prost::Name for HostPath {
         "/bosun.supervisor.v1.HostPath".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct User {
     #[prost(uint32, optional, tag = "1")]
     pub uid: ::core::option::Option<u32>,
     #[prost(uint32, optional, tag = "2")]
     pub gid: ::core::option::Option<u32>,
+    /// Instead of uid: a name in /etc/passwd of the image.
+    #[prost(string, optional, tag = "3")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for User {
     const NAME: &'static str = "User";

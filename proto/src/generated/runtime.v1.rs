@@ -679,6 +679,9 @@ pub struct LinuxContainerSecurityContext {
     pub namespace_options: ::core::option::Option<NamespaceOption>,
     #[prost(message, optional, tag = "5")]
     pub run_as_user: ::core::option::Option<Int64Value>,
+    /// Instead of run_as_user.
+    #[prost(string, tag = "6")]
+    pub run_as_username: ::prost::alloc::string::String,
     #[prost(bool, tag = "7")]
     pub readonly_rootfs: bool,
     #[prost(int64, repeated, tag = "8")]

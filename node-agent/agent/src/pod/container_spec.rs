@@ -112,6 +112,7 @@ pub(super) fn container_spec(
         termination_message: termination_message(spec, has_image, &command, &values),
         stop_signal: stop_signal(spec, has_image)?,
         user: contexts.user(container.image.as_ref(), node)?,
+        user_name: contexts.user_name(container.image.as_ref()),
         security: if has_image {
             contexts.options()?
         } else {

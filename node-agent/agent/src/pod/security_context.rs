@@ -48,19 +48,10 @@ impl<'a> Contexts<'a> {
         if uid.is_none() && gid.is_none() {
             return Ok(None);
         }
-        let of_image = || match image.map(|image| first(&image.user)) {
-            None | Some("" | "root") => Ok(None),
-            // Without this, a group without a user would mean root.
-            Some(user) => user.parse().map(Some).map_err(|_| {
-                SpecError::config(format!(
-                    "securityContext: runAsGroup: the image names its user by a name, {user:?}; set runAsUser"
-                ))
-            }),
-        };
         let user = User {
             uid: match uid {
                 Some(uid) => Some(number(uid, "runAsUser")?),
-                None => of_image()?,
+                None => image.and_then(|image| first(&image.user).parse().ok()),
             },
             gid: gid.map(|gid| number(gid, "runAsGroup")).transpose()?,
         };
@@ -70,6 +61,15 @@ impl<'a> Contexts<'a> {
             ));
         }
         Ok(Some(user))
+    }
+
+    /// The name of the image's user, if the contexts set only a group. Only the runtime can look the name up.
+    pub(super) fn user_name(&self, image: Option<&Image>) -> Option<String> {
+        self.find(|own| own.run_as_group, |of_pod| of_pod.run_as_group)?;
+        let uid = self.find(|own| own.run_as_user, |of_pod| of_pod.run_as_user);
+        let user = first(&image?.user);
+        let is_name = !matches!(user, "" | "root") && user.parse::<u32>().is_err();
+        (uid.is_none() && is_name).then(|| user.to_owned())
     }
 
     /// The security options for a container engine.
@@ -234,18 +234,24 @@ mod tests {
         };
         assert_eq!(of("1000:1000"), Ok(Some(expected)));
         assert!(of("nobody").is_err() && of("").is_err());
-        let group_alone = |image: &Image| check("", r#""runAsGroup": 3"#, |it| it.user(Some(image), &node()));
-        let named = Image {
-            user: "nobody".to_owned(),
-            ..Image::default()
-        };
-        assert!(group_alone(&named).unwrap_err().contains("runAsGroup"));
-        for user in ["", "root"] {
+        let group = r#""runAsGroup": 3"#;
+        for (own, user, uid, name) in [
+            (group, "app:staff", None, Some("app")),
+            (group, "7", Some(7), None),
+            (group, "", None, None),
+            (group, "root", None, None),
+            (r#""runAsGroup": 3, "runAsUser": 5"#, "app", Some(5), None),
+            ("", "app", None, None),
+        ] {
             let image = Image {
                 user: user.to_owned(),
                 ..Image::default()
             };
-            assert_eq!(group_alone(&image).unwrap().unwrap().uid, None);
+            let found = check("", own, |contexts| {
+                let uid = contexts.user(Some(&image), &node())?.and_then(|user| user.uid);
+                Ok((uid, contexts.user_name(Some(&image))))
+            });
+            assert_eq!(found, Ok((uid, name.map(str::to_owned))), "{own} {user}");
         }
     }
 

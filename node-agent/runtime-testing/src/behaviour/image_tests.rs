@@ -35,7 +35,7 @@ echo end.
 
 /// A change of the usual container.
 type Variant = fn(&mut ContainerSpec);
-const VARIANTS: [(&str, Variant); 6] = [
+const VARIANTS: [(&str, Variant); 7] = [
     ("defaults", |_| {}),
     ("root", |spec| {
         spec.user = user(0, None);
@@ -46,6 +46,13 @@ const VARIANTS: [(&str, Variant); 6] = [
         spec.user = user(33, None);
         spec.security.groups = vec![7];
         spec.working_directory = Some("/not/there".to_owned());
+    }),
+    ("group-alone", |spec| {
+        spec.user = Some(User {
+            uid: None,
+            gid: Some(5),
+        });
+        spec.user_name = Some("app".to_owned());
     }),
     ("restricted", |spec| {
         spec.user = user(1234, Some(5));

@@ -185,8 +185,10 @@ fn linux(spec: &ContainerSpec, shared_with_node: SharedWithNode) -> LinuxContain
     let number = |value: u32| Int64Value { value: value.into() };
     let user = spec.user;
     let group = user.and_then(|user| user.gid);
-    // A group without a user means root, since the image names no user.
-    let uid = user.and_then(|user| user.uid).or_else(|| group.map(|_| 0));
+    // A group without a user means root, unless the image names its user.
+    let uid = user
+        .and_then(|user| user.uid)
+        .or_else(|| (group.is_some() && spec.user_name.is_none()).then_some(0));
     let quota = spec.limits.cpu_milli.map(cpu_quota);
     let to_i64 = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     LinuxContainerConfig {
@@ -200,6 +202,7 @@ fn linux(spec: &ContainerSpec, shared_with_node: SharedWithNode) -> LinuxContain
         security_context: Some(Box::new(LinuxContainerSecurityContext {
             namespace_options: Some(namespaces(shared_with_node)),
             run_as_user: uid.map(number),
+            run_as_username: spec.user_name.clone().unwrap_or_default(),
             run_as_group: group.map(number),
             ..security_context(&spec.security)
         })),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::text;
-use crate::container::{ContainerId, ContainerSpec, Seccomp, SecurityOptions, User};
+use crate::container::{ContainerId, ContainerSpec, Seccomp, SecurityOptions};
 use crate::engine::{BindMount, ContainerFacts, command_text, variable_text};
 use crate::error::EngineError;
 use crate::hosts_file::HostAlias;
@@ -92,7 +92,7 @@ pub(super) fn container(
         "Cmd": arguments,
         "Env": environment,
         "WorkingDir": spec.working_directory.clone().unwrap_or_default(),
-        "User": spec.user.map(user).unwrap_or_default(),
+        "User": spec.user_in_image().unwrap_or_default(),
         "Tty": spec.tty,
         "OpenStdin": spec.stdin,
         "StdinOnce": spec.stdin_once,
@@ -203,15 +203,6 @@ fn security_options(options: &SecurityOptions) -> Vec<&'static str> {
     let unconfined = (options.seccomp == Seccomp::Unconfined).then_some("seccomp=unconfined");
     let no_more = options.no_new_privileges.then_some("no-new-privileges");
     unconfined.into_iter().chain(no_more).collect()
-}
-
-/// A group without a user means root, since the image names no user.
-fn user(user: User) -> String {
-    let uid = user.uid.unwrap_or(0);
-    match user.gid {
-        Some(gid) => format!("{uid}:{gid}"),
-        None => uid.to_string(),
-    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
-use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, messages, watchdog};
+use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, USER_NAMES, messages, watchdog};
 use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
 use crate::error::RuntimeError;
 use crate::exit::StartError;
@@ -313,6 +313,11 @@ fn obstacle(start: &StartContainer, kind: &RuntimeKind, abilities: u32) -> Optio
         Some(
             "the supervisor of this node's containers is older than the agent and does not know targetContainerName; leave that \
              out, or drain the node and restart its agent without --keep-pods, which replaces the supervisor",
+        )
+    } else if abilities < USER_NAMES && start.user.as_ref().is_some_and(|user| user.name.is_some()) {
+        Some(
+            "the supervisor of this node's containers is older than the agent and cannot combine runAsGroup with the name of the \
+             image's user; set runAsUser, or drain the node and restart its agent without --keep-pods, which replaces the supervisor",
         )
     } else if abilities < OTHER_BYTES && !messages::are_utf8(start.command.iter().chain(values)) {
         Some(

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use bosun_launcher::{Container, IdMapping, Overlay, Process, capability_set};
 
-use crate::container::{ContainerSpec, ImageRoot, Seccomp, User};
+use crate::container::{ContainerSpec, ImageRoot, Seccomp};
 use crate::linux::user_namespace;
 use crate::process::launch::{DEFAULT_DIRECTORY, DEFAULT_PATH, TERMINAL};
 
@@ -21,11 +21,7 @@ pub(super) fn container(
             scratch,
             user_xattr: bosun_images::uses_user_xattrs(),
         },
-        user: match spec.user {
-            None => root.user.clone(),
-            Some(User { uid, gid: None }) => uid.unwrap_or(0).to_string(),
-            Some(User { uid, gid: Some(gid) }) => format!("{}:{gid}", uid.unwrap_or(0)),
-        },
+        user: spec.user_in_image().unwrap_or_else(|| root.user.clone()),
         groups: spec.security.groups.clone(),
         hostname: (!spec.host_network).then(|| spec.hostname.clone()),
         image_volumes: root.volumes.clone(),

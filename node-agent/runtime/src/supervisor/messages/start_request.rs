@@ -36,7 +36,11 @@ pub(in crate::supervisor) fn encode_start(spec: &ContainerSpec) -> wire::StartCo
         termination_message_path: spec.termination_message.path.clone(),
         termination_message_or_output: spec.termination_message.or_output,
         stop_signal: spec.stop_signal,
-        user: spec.user.map(|User { uid, gid }| wire::User { uid, gid }),
+        user: spec.user.map(|User { uid, gid }| wire::User {
+            uid,
+            gid,
+            name: spec.user_name.clone(),
+        }),
         rights: (spec.security != SecurityOptions::default()).then(|| encode_security(spec.security.clone())),
         stdin: spec.stdin,
         stdin_once: spec.stdin_once,
@@ -79,7 +83,11 @@ pub(in crate::supervisor) fn decode_start(start: wire::StartContainer) -> Contai
             or_output: start.termination_message_or_output,
         },
         stop_signal: start.stop_signal,
-        user: start.user.map(|wire::User { uid, gid }| User { uid, gid }),
+        user: start
+            .user
+            .as_ref()
+            .map(|&wire::User { uid, gid, .. }| User { uid, gid }),
+        user_name: start.user.and_then(|user| user.name),
         security: start.rights.map(decode_security).unwrap_or_default(),
         stdin: start.stdin,
         stdin_once: start.stdin_once,
@@ -336,6 +344,7 @@ mod tests {
                 or_output: true,
             },
             stop_signal: Some(10),
+            user_name: Some("app".to_owned()),
             user: Some(User {
                 uid: Some(1),
                 gid: None,

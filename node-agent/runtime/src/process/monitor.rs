@@ -249,8 +249,7 @@ pub(super) async fn monitor(
     let closed = output.close(shared.host.clock.wall());
     let mut ended = ended(status, mark.started_at, finished_at);
     ended.silent = closed.silent;
-    let is_killed_from_outside = ended.exit_code == KILLED && !is_signalled;
-    if ended.exit_code != 0 && shared.ran_out_of_memory(group.as_ref(), is_killed_from_outside) {
+    if shared.ran_out_of_memory(group.as_ref(), ended.exit_code, is_signalled) {
         "OOMKilled".clone_into(&mut ended.reason);
     }
     end_groups(&*shared.host.disk, group, freezer).await;
@@ -291,16 +290,17 @@ async fn end_groups(disk: &dyn Disk, limits: Option<ControlGroup>, freezer: Opti
 
 impl Shared {
     /// Whether a container has failed for lack of memory. Only a memory control group of its own tells that for certain.
-    fn ran_out_of_memory(&self, group: Option<&ControlGroup>, is_killed_from_outside: bool) -> bool {
+    fn ran_out_of_memory(&self, group: Option<&ControlGroup>, exit_code: i32, is_signalled: bool) -> bool {
+        if exit_code == 0 {
+            return false;
+        }
         let disk = &*self.host.disk;
         if let Some(known) = group.and_then(|group| group.ran_out_of_memory(disk)) {
             return known;
         }
-        is_killed_from_outside
-            && self
-                .recovered
-                .get()
-                .is_some_and(|it| it.oom_kills.has_recent_kill(disk))
+        let is_killed_from_outside = exit_code == KILLED && !is_signalled;
+        let recovered = self.recovered.get();
+        is_killed_from_outside && recovered.is_some_and(|it| it.oom_kills.has_recent_kill(disk))
     }
 
     async fn termination_message(

@@ -151,7 +151,7 @@ pub(crate) async fn attend(
     config
         .capacity
         .insert("memory".to_owned(), Amount::from_bytes(8 << 30));
-    let end = bosun_node_agent::run(config, host, runtime).await;
+    let end = Box::pin(bosun_node_agent::run(config, host, runtime)).await;
     let name = Arc::clone(&machine.name);
     Err(format!("the agent of {name} cannot go on: {end:?}").into())
 }

@@ -88,6 +88,11 @@ impl Evictions {
         }
     }
 
+    /// Whether a pod uses much of a resource that is short.
+    pub(super) fn is_large(&self, uid: &str) -> bool {
+        self.shortages.values().any(|shortage| shortage.is_large(uid))
+    }
+
     /// Notes that a pod was evicted. Whatever the reason, the pod frees some of every resource.
     pub(super) fn await_cleanup(&mut self, uid: &str) {
         for shortage in self.shortages.values_mut() {

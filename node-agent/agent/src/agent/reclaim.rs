@@ -8,6 +8,7 @@ use bosun_runtime::{Cleanup, Runtime};
 use chrono::TimeDelta;
 
 use super::Agent;
+use crate::pod::Phase;
 use crate::pod::eviction::ScarceResource;
 
 /// How long the output of finished pods is kept on the node.
@@ -16,12 +17,16 @@ const OUTPUT_KEPT: TimeDelta = TimeDelta::days(30);
 const SWEEP_INTERVAL: TimeDelta = TimeDelta::hours(1);
 
 impl<R: Runtime> Agent<R> {
-    /// Frees what it can of these resources without an eviction.
+    /// Frees these resources as far as possible without an eviction.
     pub(super) fn reclaim(&mut self, short: &[ScarceResource], now: WallTime) {
         let is_disk_short = short.iter().any(|scarce| scarce.is_on_disk());
         // The servers have not acknowledged the end of these pods, and may be down until there is room on this very disk.
-        let records = self.pods.records.values();
-        for record in records.filter(|record| record.is_evicted && record.stopped) {
+        // A pod that has succeeded stays: the cleanup drops its exit code from the journal, so its Job might run it again.
+        let ended = self.pods.records.values().filter(|record| record.stopped);
+        let culprits = ended.filter(|record| {
+            record.is_evicted || (record.phase == Phase::Failed && self.evictions.is_large(&record.uid))
+        });
+        for record in culprits {
             if is_disk_short && self.node.has_images {
                 // An engine removes a writable layer only together with the output.
                 self.log_uploads.remove_now(&record.uid);

@@ -10,8 +10,10 @@ use super::gauge::Level;
 use crate::pod::PodRecord;
 use crate::pod::eviction::{PodAmounts, ScarceResource, may_be_evicted};
 
-/// How long the removal of unused images and output may delay the first eviction.
+/// How long the removal of unused images, output and ended containers may delay an eviction.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the exit of processes may delay an eviction.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the cleanup of an evicted pod may delay the next eviction. Source: the kubelet.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Less than one part in this many of the reserve is not worth an eviction.
@@ -72,10 +74,25 @@ impl Shortage {
 
     /// Takes in the next measurement.
     pub(crate) fn decide(&mut self, next: Measurement, records: &BTreeMap<Arc<str>, PodRecord>) -> Verdict {
-        self.cleanup
-            .take_if(|cleanup| next.level.free >= cleanup.free || next.at >= cleanup.deadline);
         let previous = std::mem::replace(&mut self.latest, next);
-        if self.cleanup.is_some() || self.is_easing(&previous) || self.can_wait_for_reclaim() {
+        let Measurement { at, level, pods } = &self.latest;
+        // A container that has just died no longer counts for its pod, but is not cleaned up yet.
+        let vanished = sum(&previous.pods).saturating_sub(sum(pods));
+        if self.cleanup.is_none() && vanished > self.negligible() {
+            let timeout = if self.scarce.is_on_disk() {
+                RECLAIM_TIMEOUT
+            } else {
+                EXIT_TIMEOUT
+            };
+            self.cleanup = Some(AwaitedCleanup {
+                free: previous.level.free + vanished / 2,
+                deadline: *at + timeout,
+            });
+        }
+        self.cleanup
+            .take_if(|cleanup| level.free >= cleanup.free || *at >= cleanup.deadline);
+        let is_easing = level.free > previous.level.free;
+        if self.cleanup.is_some() || is_easing || self.can_wait_for_reclaim() {
             return Verdict::Wait;
         }
         let mut pods = self.latest.pods.clone();
@@ -84,10 +101,12 @@ impl Shortage {
         candidates.map_or(Verdict::EvictionIsUseless, Verdict::Evict)
     }
 
-    /// Whether something is being freed. A container that has just died no longer counts for its pod, but is not cleaned up yet.
-    fn is_easing(&self, previous: &Measurement) -> bool {
-        self.latest.level.free > previous.level.free
-            || sum(&self.latest.pods) + self.negligible() < sum(&previous.pods)
+    /// Whether a pod used more than a negligible amount at the latest measurement.
+    pub(crate) fn is_large(&self, uid: &str) -> bool {
+        self.latest
+            .pods
+            .get(uid)
+            .is_some_and(|amount| *amount > self.negligible())
     }
 
     /// The removal of images takes a while. There is no time for that once a quarter of the remaining room is gone.
@@ -101,7 +120,7 @@ impl Shortage {
     /// begins a shortage with one missing byte, which any pod could free.
     fn large(&self, mut pods: PodAmounts) -> Option<PodAmounts> {
         let Level { free, reserve } = self.latest.level;
-        pods.retain(|_, amount| *amount > self.negligible());
+        pods.retain(|uid, _| self.is_large(uid));
         (sum(&pods) >= reserve.saturating_sub(free).max(reserve / 2)).then_some(pods)
     }
 
@@ -206,6 +225,12 @@ mod tests {
     fn no_pod_is_evicted_for_a_container_that_has_just_died() {
         let steps = [(0, 5, [500, 200, 0]), (1, 0, [0, 200, 0]), (2, 60, [0, 200, 0])];
         check(ScarceResource::Memory, &steps, "wait wait");
+        let gone = |second| (second, 0, [0, 200, 0]);
+        check(
+            ScarceResource::Disk,
+            &[steps[0], gone(1), gone(10), gone(11)],
+            "wait wait b",
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/runtime/src/linux/`.
 
 pub mod before_exec;
+mod c_strings;
 mod exec;
 mod filters;
 mod fork;

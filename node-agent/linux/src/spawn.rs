@@ -6,10 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::ffi::{CStr, CString, OsStr, OsString, c_char, c_int, c_void};
+use std::ffi::{CStr, CString, OsStr, OsString, c_int, c_void};
 use std::io::{self, PipeWriter, Read};
 use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::ptr;
 
@@ -17,6 +16,8 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::io::{Errno, ioctl_fionbio, retry_on_intr, write};
 use rustix::process::{Gid, Pid, Uid, WaitOptions, chdir, ioctl_tiocsctty, setpgid, setsid, waitpid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+
+use crate::c_strings::{CStringArray, c_string};
 
 /// The stack of the child, in units of 16 bytes, which is the alignment that a stack needs.
 const STACK_UNITS: usize = 4096;
@@ -171,8 +172,8 @@ impl<'a> Child<'a> {
         unsafe {
             execute(
                 self.program.as_ptr(),
-                self.arguments.pointers.as_ptr(),
-                self.environment.pointers.as_ptr(),
+                self.arguments.as_ptr(),
+                self.environment.as_ptr(),
             )
         };
         Err(io::Error::last_os_error())
@@ -244,26 +245,4 @@ fn set_blocked_signals(signals: u64) -> u64 {
         )
     };
     before
-}
-
-/// Strings as execve(2) takes them.
-struct CStringArray {
-    /// One for each of `_strings`, and then a null pointer.
-    pointers: Vec<*const c_char>,
-    _strings: Vec<CString>,
-}
-
-impl CStringArray {
-    fn new(texts: impl Iterator<Item = impl AsRef<OsStr>>) -> io::Result<Self> {
-        let strings: Vec<CString> = texts.map(c_string).collect::<io::Result<_>>()?;
-        let pointers = strings.iter().map(|string| string.as_ptr());
-        Ok(Self {
-            pointers: pointers.chain([ptr::null()]).collect(),
-            _strings: strings,
-        })
-    }
-}
-
-fn c_string(text: impl AsRef<OsStr>) -> io::Result<CString> {
-    Ok(CString::new(text.as_ref().as_bytes())?)
 }

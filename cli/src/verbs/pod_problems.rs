@@ -4,6 +4,7 @@ use crate::output::terminal::Terminal;
 use bosun_core::kinds;
 use bosun_core::kinds::pod::UnusedImage;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
+use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS};
 
 /// Whether a container's present run has begun (and may have ended), so that there is output to read.
 pub(super) fn has_begun(container: &ContainerStatus) -> bool {
@@ -33,9 +34,15 @@ pub(super) fn unused_image(pod: &Pod) -> Option<UnusedImage> {
 }
 
 /// Prints one line on standard error.
-pub(super) fn tell_unused_image(terminal: Terminal, unused: &UnusedImage) {
-    if unused.is_warning {
-        terminal.warning(&unused.message);
+pub(super) fn tell_unused_image(terminal: Terminal, pod: &Pod, unused: &UnusedImage) {
+    if unused.is_warning
+        && let Some(choice) = bosun_proto::pod_runtime::condition(pod)
+    {
+        // The pod may be gone before the user can describe it.
+        terminal.warning(&format!(
+            "{}; runtimeClassName: {IMAGE_CLASS} waits for the image, and {HOST_CLASS} hides this warning",
+            choice.message
+        ));
     } else {
         terminal.note(&format!("note: {}", unused.message));
     }

@@ -62,7 +62,7 @@ impl StatusDisplay {
             && self.unused_images.insert(unused.message.clone())
         {
             self.clear();
-            pod_problems::tell_unused_image(self.terminal, &unused);
+            pod_problems::tell_unused_image(self.terminal, pod, &unused);
         }
     }
 

@@ -11,6 +11,7 @@ use crate::verbs::container_runs::may_be_old_server;
 use crate::verbs::{pod_problems, restricted_container};
 use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
+use bosun_core::kinds::pod::{phase, status};
 use bosun_core::kinds::pod_security::needs_isolation;
 use bosun_proto::api::job_result::Outcome;
 use bosun_proto::api::run_job_request::Work;
@@ -24,6 +25,7 @@ use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -285,14 +287,30 @@ impl<'a> Follower<'a> {
 
     /// Says that a pod runs without its image, if it does.
     async fn tell_unused_image(self, pod: &str) {
-        // A user who may not read pods can still run commands.
-        let Ok(pod) = self.client.get_as::<Pod>(self.context.namespace(), pod).await else {
+        let Some(pod) = self.started_pod(pod).await else {
             return;
         };
         if let Some(unused) = pod_problems::unused_image(&pod) {
-            pod_problems::tell_unused_image(self.context.terminal, &unused);
+            pod_problems::tell_unused_image(self.context.terminal, &pod, &unused);
         } else if let Some(advice) = pod_problems::image_advice(&pod) {
             self.context.terminal.note(&format!("note: {advice}"));
+        }
+    }
+
+    /// Waits for the status of a pod, which can arrive after its first output. `None` if the pod is gone, or the user may not read pods.
+    async fn started_pod(self, name: &str) -> Option<Arc<Pod>> {
+        let query = Query::new(Kind::Pod, self.context.namespace()).fields(&format!("metadata.name={name}"));
+        let mut pods = self.client.follow(query);
+        loop {
+            if let Step::Change(change) = pods.next().await.ok()?
+                && let Object::Pod(pod) = change.object
+                && status(&pod).phase != phase::PENDING
+            {
+                return Some(pod);
+            }
+            if pods.known().is_empty() {
+                return None;
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use bosun_proto::pod_runtime::{
 pub struct UnusedImage {
     /// The node could not get the image, so the wrong program may run.
     pub is_warning: bool,
-    /// One line with the cure. It names no pod, so the pods of a workload have equal messages.
+    /// One line with the cure. It names no pod and quotes no error, so the pods of a workload have equal messages.
     pub message: String,
 }
 
@@ -32,8 +32,8 @@ pub fn unused_image(spec: &PodSpec, status: &PodStatus) -> Option<UnusedImage> {
              image, or hide this note with runtimeClassName: {HOST_CLASS}"
         ),
         IMAGE_UNAVAILABLE => format!(
-            "{}; runtimeClassName: {IMAGE_CLASS} waits for the image, and {HOST_CLASS} hides this warning",
-            choice.message
+            "the pod runs on the host, without image {image:?}, because the node cannot get one of its images (`bosun describe \
+             pod` says why); runtimeClassName: {IMAGE_CLASS} waits for the image, and {HOST_CLASS} hides this warning"
         ),
         _ => return None,
     };

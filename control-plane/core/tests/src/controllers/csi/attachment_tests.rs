@@ -38,7 +38,7 @@ fn told(fixture: &Fixture, node: &str) -> CsiVolume {
     .expect("it is a CSI volume")
 }
 
-fn lose_n1(fixture: &mut Fixture) {
+pub(super) fn lose_n1(fixture: &mut Fixture) {
     fixture.set_node_health("n1", NodeHealth::Lost);
     fixture.settle();
 }

@@ -1,7 +1,6 @@
 //! How a ReadWriteOncePod claim passes from one pod to the next.
 
-use bosun_core::node_health::NodeHealth;
-
+use super::attachment_tests::lose_n1;
 use super::*;
 
 const HIGH: &str = "priorityClassName: high";
@@ -80,11 +79,12 @@ fn the_preemptor_keeps_its_turn_and_starts_only_after_the_release() {
 fn the_preemptor_waits_for_proof_if_the_node_of_the_user_is_lost() {
     let mut fixture = cluster_with_user();
     add_pod(&mut fixture, "next", "data", HIGH);
-    fixture.set_node_health("n1", NodeHealth::Lost);
+    lose_n1(&mut fixture);
     fixture.advance(600);
+    lose_n1(&mut fixture);
     assert_eq!(node_of(&fixture, "next"), "");
     fixture.declare_off("n1");
-    fixture.settle();
+    lose_n1(&mut fixture);
     assert_eq!(node_of(&fixture, "next"), "n2");
 }
 

@@ -56,7 +56,6 @@ pub(crate) fn all() -> Vec<Regression> {
         ("acknowledged_writes_are_not_lost_in_silence", 1, lost_writes()),
         ("servers_that_are_away_cost_no_work", 1, away(3)),
         ("a_majority_that_is_away_costs_no_work", 2, away(2)),
-        ("servers_return_when_their_disks_have_room", 1, full_disks()),
     ];
     let regressions = all.map(|(name, seed, plan)| Regression {
         name,
@@ -65,6 +64,7 @@ pub(crate) fn all() -> Vec<Regression> {
         plan,
     });
     let small = [
+        full_disks(),
         named_node_away(),
         cut_off_writer(),
         cut_off_writer_with_watchdog(),
@@ -181,8 +181,16 @@ fn lost_writes() -> Plan {
 }
 
 /// Servers exited, and stayed down unless something started them again.
-fn full_disks() -> Plan {
-    plan((1..=3).map(|number| (2_000, 7_000, Fault::FullDisk(server(number), 0))))
+pub(crate) fn full_disks() -> Regression {
+    Regression {
+        name: "servers_return_when_their_disks_have_room",
+        seed: 1,
+        shape: Shape {
+            nodes: 2,
+            ..Shape::pinned(&[Feature::Jobs])
+        },
+        plan: plan((1..=3).map(|number| (2_000, 7_000, Fault::FullDisk(server(number), 0)))),
+    }
 }
 
 /// Agents killed all fenced pods when their leases expired.

@@ -30,10 +30,10 @@ impl<R: Runtime> Agent<R> {
             if is_disk_short && self.node.has_images {
                 // An engine removes a writable layer only together with the output.
                 self.log_uploads.remove_now(&record.uid);
-            } else {
-                self.runtime
-                    .clean_up(Cleanup::AllButOutput(Arc::clone(&record.uid)));
             }
+            // This leaves the mark that the pod must not start again.
+            self.runtime
+                .clean_up(Cleanup::AllButOutput(Arc::clone(&record.uid)));
         }
         if is_disk_short {
             self.free_disk(now);

@@ -7,6 +7,7 @@ use std::fmt;
 use bosun_proto::core_v1::LocalObjectReference;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::{self as wire, Settings};
+use bosun_runtime::MountSource;
 use bytes::Bytes;
 
 use super::claimed_volumes::VolumeData;
@@ -194,8 +195,8 @@ impl KnownSettings {
 
     /// The claim of a volume in the agent's directory, as `namespace/name`, if a pod of this node has used it.
     pub(crate) fn claim_of_volume(&self, volume: &str) -> Option<String> {
-        let is_volume =
-            |data: &VolumeData| matches!(data, VolumeData::OwnDirectory(own) if own.name == volume);
+        // The path ends with `VOLUME/files`.
+        let is_volume = |data: &VolumeData| matches!(data, VolumeData::Mountable(MountSource::Host { path, .. }) if path.rsplit('/').nth(1) == Some(volume));
         let (key, _) = self.claims.iter().find(|(_, data)| is_volume(data))?;
         Some(format!("{}/{}", key.namespace, key.name))
     }

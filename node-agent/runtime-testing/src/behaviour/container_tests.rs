@@ -363,6 +363,8 @@ pub async fn nothing_is_left_of_a_pod_that_is_removed(rig: &mut Rig) {
         // A running container is removed after its end.
         rig.runtime().clean_up(Cleanup::Pod(pod.into()));
     }
+    // An agent does this on a full disk. The mark has to outlast the removal, or the pod could start again.
+    rig.runtime().clean_up(Cleanup::AllButOutput("over".into()));
     rig.runtime().signal(&id("alive", 0), StopSignal::Kill);
     rig.ended().await;
     let directory = rig.supervisor.path();
@@ -389,6 +391,9 @@ pub async fn nothing_is_left_of_a_pod_that_is_removed(rig: &mut Rig) {
     tokio::time::timeout(super::WAIT_TIMEOUT, gone)
         .await
         .unwrap_or_else(|_| panic!("{}", left()));
+    rig.runtime = None;
+    rig.connect().await;
+    assert!(rig.inventory.finished.contains("over"));
 }
 
 pub async fn unused_images_that_were_pulled_for_pods_are_removed(rig: &mut Rig) {

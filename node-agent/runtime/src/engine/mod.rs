@@ -232,6 +232,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             Cleanup::AllButOutput(pod_uid) => {
                 // The engine would thaw them when it stops the sandbox.
                 lease_enforcement::kill_paused(shared, &pod_uid);
+                shared.contents().to_forget.remove(&pod_uid);
                 if let Some(journal) = shared.runs.journal() {
                     journal.finished(&pod_uid);
                 }
@@ -343,6 +344,8 @@ impl<E: Engine> Shared<E> {
 struct EngineContents {
     /// Every container in the engine, including ended ones, with its handle.
     handles: BTreeMap<ContainerId, String>,
+    /// The pods whose records leave the journal when their removal ends. A pod that is marked as finished meanwhile keeps that mark.
+    to_forget: BTreeSet<Arc<str>>,
     /// When each image was last prepared for a container.
     images: BTreeMap<String, Instant>,
     /// Pods that may have a sandbox.

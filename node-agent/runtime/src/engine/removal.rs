@@ -181,16 +181,26 @@ impl<E: Engine> Shared<E> {
             return;
         }
         let containers = self.contents().take(|id| id.pod_uid == *pod_uid);
+        self.contents().to_forget.insert(Arc::clone(pod_uid));
         let shared = Arc::clone(self);
         let pod_uid = Arc::clone(pod_uid);
         bosun_host::spawn(async move {
             shared.remove_containers(&containers).await;
             shared.remove_sandbox(&pod_uid).await;
-            if let Some(journal) = shared.runs.journal() {
-                journal.removed(&pod_uid);
-            }
+            shared.forget(&pod_uid);
             shared.remove_volumes(&pod_uid);
         });
+    }
+
+    /// Removes the records of a pod, unless the pod was marked as finished during its removal.
+    fn forget(&self, pod_uid: &Arc<str>) {
+        // Locked to the end, so that no mark is written in between.
+        let mut contents = self.contents();
+        if contents.to_forget.remove(pod_uid)
+            && let Some(journal) = self.runs.journal()
+        {
+            journal.removed(pod_uid);
+        }
     }
 
     /// Unmounts everything below the data directory, when no container runs any more.

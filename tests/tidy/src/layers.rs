@@ -52,11 +52,12 @@ const SCHEDULER: Layers = &[
     &[
         "budgets",
         "dominant_share",
+        "pod_end",
         "priority",
         "topology_rules",
         "triggers",
     ],
-    &["standing"],
+    &["reservation", "standing"],
     &["candidate", "pod_requirements"],
     &["fair_queue", "running_pod"],
     &["candidates", "node_info"],
@@ -69,6 +70,7 @@ const SCHEDULER: Layers = &[
     &["pod_plans"],
     &["preassigned"],
     &["batch"],
+    &["quota_ledger"],
     &["quota_line"],
     &["queue_report"],
 ];

@@ -62,7 +62,14 @@ impl<'a> AntiAffinity<'a> {
         })
     }
 
-    fn domains(&self, number: usize) -> Option<&Domains<'a>> {
+    /// The nodes on which pods of the snapshot have the term with this number.
+    pub(crate) fn nodes_with(&self, number: usize) -> impl Iterator<Item = &str> {
+        let stored = self.stored.get(number).into_iter();
+        stored.flat_map(|(_, nodes)| nodes.keys()).map(|node| &**node)
+    }
+
+    /// The counts of a term that [`Self::against`] has returned.
+    pub(crate) fn domains(&self, number: usize) -> Option<&Domains<'a>> {
         let of_batch = || self.new.get(number.checked_sub(self.stored.len())?);
         self.counted.get(&number).or_else(of_batch)
     }
@@ -72,6 +79,16 @@ impl<'a> AntiAffinity<'a> {
         let stored = self.stored.iter().position(|(stored, _)| ***stored == *term);
         let of_batch = || self.new.iter().position(|known| known.term == *term);
         stored.or_else(|| Some(self.stored.len() + of_batch()?))
+    }
+
+    /// Gives the terms of a waiting pod their numbers, so that the pods which they match get groups of their own.
+    pub(crate) fn register(&mut self, pod: &Pod) {
+        for term in terms::required_anti_affinity(pod::spec(pod)) {
+            let term = PodTerm::of_affinity(term, pod);
+            if self.number_of(&term).is_none() {
+                self.new.push(Domains::new(term));
+            }
+        }
     }
 
     /// Notes that the batch has assigned `pod` to a node, with the terms it may have. A `more` of -1 takes that back.

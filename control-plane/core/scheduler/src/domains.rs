@@ -40,15 +40,27 @@ impl<'a> Domains<'a> {
 
     /// Counts `more` pods on a node. A node without the label is in no domain.
     pub(crate) fn add(&mut self, node: &'a Node, more: i64) {
-        if let Some(domain) = node.metadata().labels.get(&self.term.topology_key) {
+        if let Some(domain) = self.domain_of(node) {
             *self.counts.entry(domain).or_default() += more;
         }
     }
 
     /// The count in the domain of this node; `None` when it is in no domain.
     pub(crate) fn count_at(&self, node: &Node) -> Option<i64> {
-        let domain = node.metadata().labels.get(&self.term.topology_key)?;
-        Some(self.counts.get(domain.as_str()).copied().unwrap_or(0))
+        Some(self.counts.get(self.domain_of(node)?).copied().unwrap_or(0))
+    }
+
+    /// Whether any pod is counted in the domain of this node.
+    pub(crate) fn has_pods_at(&self, node: &Node) -> bool {
+        self.count_at(node).is_some_and(|count| count > 0)
+    }
+
+    /// The node's value of the topology label.
+    pub(crate) fn domain_of<'n>(&self, node: &'n Node) -> Option<&'n str> {
+        node.metadata()
+            .labels
+            .get(&self.term.topology_key)
+            .map(String::as_str)
     }
 
     /// How many domains there are.

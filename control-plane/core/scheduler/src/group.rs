@@ -1,15 +1,18 @@
 //! Pods with equal requirements, and what a batch computes once for all of them.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 
 use bosun_core::kinds::named_node;
 use bosun_core::state::Snapshot;
+use bosun_proto::core_v1::{Node, Pod};
 
-use super::domains::Placed;
+use super::domains::{Domains, Placed};
 use super::filters::{self, Objection};
 use super::node_info::{self, NodeInfo};
+use super::pod_end::PodEnd;
 use super::pod_requirements::PodRequirements;
+use super::reservation::Window;
 use super::scores;
 use super::topology_counts::TopologyCounts;
 
@@ -32,12 +35,25 @@ pub(crate) struct Group<'a> {
     pub(crate) blocked: BTreeMap<(&'a str, usize), usize>,
     /// So many such pods, or more, do not fit at once beside the pods that never end.
     pub(crate) hopeless_from: usize,
+    /// The rivals in the snapshot, for each of its own anti-affinity terms and then each of `kept_away_by`. Read only for reservations.
+    pub(crate) rivals: Vec<OnceCell<PodsByDomain<'a>>>,
+    /// Where reservations of rivals keep the pods away.
+    pub(crate) exclusions: Vec<Exclusion<'a>>,
+}
+
+/// Pods by the value of a topology label of their nodes.
+pub(crate) type PodsByDomain<'a> = BTreeMap<&'a str, Vec<&'a Pod>>;
+
+/// The topology domains that a reservation closes to a group by anti-affinity.
+pub(crate) struct Exclusion<'a> {
+    pub(crate) domains: Domains<'a>,
+    pub(crate) window: Window,
 }
 
 /// Why there is no room for so many pods at once or more, if they end at this time or later.
 pub(crate) struct GangMiss {
     pub(crate) pods: usize,
-    pub(crate) end: i64,
+    pub(crate) end: PodEnd,
     pub(crate) lack: String,
 }
 
@@ -100,7 +116,12 @@ impl<'a> Group<'a> {
         let topology_counts = requirements.topology_rules.as_ref().map(|topology_rules| {
             TopologyCounts::new(snapshot, node_infos, placed, &requirements, topology_rules)
         });
+        let own_terms = topology_counts
+            .as_ref()
+            .map_or(0, |counts| counts.anti_affinity.len());
         Self {
+            rivals: vec![OnceCell::new(); own_terms + requirements.kept_away_by.len()],
+            exclusions: Vec::new(),
             requirements,
             fits,
             objections,
@@ -111,6 +132,27 @@ impl<'a> Group<'a> {
             blocked: BTreeMap::new(),
             hopeless_from: usize::MAX,
         }
+    }
+
+    /// Whether the node is among `fits`.
+    pub(crate) fn may_use(&self, node_index: usize) -> bool {
+        self.fits
+            .binary_search_by_key(&node_index, |fit| fit.node_index)
+            .is_ok()
+    }
+
+    /// The windows of the reservations that close the node to the group.
+    pub(crate) fn exclusions_at(&self, node: &Node) -> impl Iterator<Item = Window> {
+        let here = self
+            .exclusions
+            .iter()
+            .filter(move |exclusion| exclusion.domains.has_pods_at(node));
+        here.map(|exclusion| exclusion.window)
+    }
+
+    /// Whether any reservation closes the node to the group.
+    pub(crate) fn is_excluded_from(&self, node: &Node) -> bool {
+        self.exclusions_at(node).next().is_some()
     }
 
     /// Forgets that single pods have found no room, because the batch has released some.

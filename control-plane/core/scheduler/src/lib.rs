@@ -10,7 +10,8 @@
 //! pods wait.
 //!
 //! `filters` say which nodes are suitable and why the others are not, `scores` which suitable node is best. [`quota_line`] keeps the same
-//! order among pods that a quota does not allow yet. docs/use/queue.md has the rules of the queue.
+//! order among pods that a quota does not allow yet. For both, `reservation` says who may use reserved room. docs/use/queue.md has the
+//! rules of the queue.
 
 mod anti_affinity;
 mod batch;
@@ -24,6 +25,7 @@ mod fair_queue;
 mod filters;
 mod group;
 mod node_info;
+mod pod_end;
 mod pod_plans;
 mod pod_requirements;
 mod preassigned;
@@ -31,7 +33,9 @@ mod preemption;
 mod preemption_preview;
 mod priority;
 mod queue_report;
+mod quota_ledger;
 pub mod quota_line;
+mod reservation;
 mod running_pod;
 mod scores;
 mod siblings;

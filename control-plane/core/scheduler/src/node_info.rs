@@ -69,6 +69,13 @@ impl<'a> NodeInfo<'a> {
         self.used_now.as_deref().unwrap_or(self.used_before)
     }
 
+    /// What the node offers beyond these requests.
+    pub(crate) fn free(&self) -> ResourceAmounts {
+        let mut free = self.allocatable.clone();
+        free.subtract(self.used());
+        free
+    }
+
     fn used_mut(&mut self) -> &mut ResourceAmounts {
         let before = self.used_before;
         self.used_now.get_or_insert_with(|| Box::new(before.clone()))
@@ -82,6 +89,13 @@ impl<'a> NodeInfo<'a> {
             held.to_mut().add(&reserved.requests);
         }
         held
+    }
+
+    /// Whether `pod` has a reservation here that goes before a pod with these requirements.
+    pub(crate) fn is_reserved_against(&self, pod: &Pod, requirements: &PodRequirements<'_>) -> bool {
+        self.reserved
+            .iter()
+            .any(|it| it.pod.metadata().uid == pod.metadata().uid && it.goes_before(requirements))
     }
 
     /// The host ports that are not available to a pod: those in use, and those of the reservations that go before it.

@@ -1,5 +1,6 @@
 //! Who gets the room in the quotas of a namespace. Pods that are not created yet have the order that they would have at full nodes: by
-//! priority, then replacements, then by the time since which they are missing. The first pod or gang that does not fit reserves its room.
+//! priority, then replacements, then by the time since which they are missing. The first pod or gang that does not fit reserves its room,
+//! by the rules of [`crate::reservation`].
 //!
 //! An owner is in the line while it has lost pods or the condition `bosun.dev/OverQuota`. So every decision about an owner has to drop that
 //! condition, unless [`grant`] still holds the owner back. Only the head of the line is read and woken, however many owners wait.
@@ -9,16 +10,24 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 
 use bosun_core::admission::pod_template;
-use bosun_core::kinds::job::gang;
+use bosun_core::kinds::job::{self, gang};
 use bosun_core::kinds::{pod, stateful_set};
-use bosun_core::state::{Arrival, BacklogPart, Change, Shortfall, Snapshot};
+use bosun_core::problems;
+use bosun_core::resource_amounts::ResourceAmounts;
+use bosun_core::state::{Arrival, Change, Shortfall, Snapshot};
 use bosun_proto::core_v1::{Pod, PodTemplateSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Key, Kind, Object, Resource, Time};
 
-use super::batch::{Batch, backfill};
+use super::pod_end::PodEnd;
 use super::priority::Priority;
+use super::quota_ledger::{self, QuotaLedger};
+use super::reservation::STALL_SECONDS_MIN;
 
+/// A waiting owner has to ask again at least this often. No change says that a loan begins, or wakes an owner behind the head of the line.
+pub const RECHECK_SECONDS: i64 = STALL_SECONDS_MIN;
+/// The line is read past reservations that lend their room, until there are this many.
+const RESERVATIONS_MAX: usize = 16;
 /// So many owners get room for new work at once, and each wakes the next ones. This limits the cost of a decision after a quota was raised.
 const GRANTS_MAX: usize = 16;
 /// The arrival of an owner that is not in the line yet.
@@ -101,8 +110,9 @@ struct Demand<'a> {
     /// The fewest pods that are of use to the owner.
     together: usize,
     /// What one pod takes of each limit.
-    each: Vec<i128>,
-    ends: bool,
+    each: ResourceAmounts,
+    /// Deadlines say nothing here, because the pods may still have to wait for a node.
+    end: PodEnd,
 }
 
 /// Demands in the order of their ranks, which count against the same limits.
@@ -125,8 +135,12 @@ impl<'a> Demand<'a> {
             count: most,
             most,
             together: together.min(most).max(1),
-            each: snapshot.quota_taken_by(sample),
-            ends: pod::ends_by_itself(pod),
+            each: quota_ledger::taken_by(snapshot, sample),
+            end: if pod::ends_by_itself(pod) {
+                PodEnd::Eventually
+            } else {
+                PodEnd::Never
+            },
         })
     }
 
@@ -146,42 +160,16 @@ impl<'a> Demand<'a> {
         (Reverse(self.priority), self.is_new_work, self.arrival)
     }
 
-    /// For each limit that the pods count against: what is left, and what a pod takes.
-    fn limits(&self, left: &[i128]) -> impl Iterator<Item = (i128, i128)> {
-        left.iter()
-            .copied()
-            .zip(self.each.iter().copied())
-            .filter(|(_, each)| *each > 0)
+    /// The fewest further pods that are of use to the owner, after it was granted so many.
+    fn needed_after(&self, granted: usize) -> usize {
+        self.together.saturating_sub(granted).max(1)
     }
 
-    fn fitting(&self, left: &[i128]) -> usize {
-        let counts = self
-            .limits(left)
-            .filter_map(|(left, each)| usize::try_from(left.max(0) / each).ok());
-        counts.min().unwrap_or(usize::MAX)
-    }
-
-    /// Adds what ending pods free to `left`, until so many pods fit. False if they never do.
-    fn will_fit(
-        &self,
-        count: usize,
-        left: &mut [i128],
-        ending: &mut impl Iterator<Item = Vec<i128>>,
-    ) -> bool {
-        while self.fitting(left) < count {
-            let Some(freed) = ending.next() else {
-                return false;
-            };
-            for (left, freed) in left.iter_mut().zip(freed) {
-                *left += freed;
-            }
-        }
-        true
-    }
-
-    fn take(&self, left: &mut [i128], count: usize) {
-        for (left, each) in left.iter_mut().zip(&self.each) {
-            *left = left.saturating_sub(each.saturating_mul(i128::try_from(count).unwrap_or(i128::MAX)));
+    /// Since when the owner waits for its next pod; `None` if it does not have the condition yet.
+    fn waiting_since(&self, snapshot: &Snapshot) -> Option<Time> {
+        match self.owner {
+            Object::Job(job) => job::condition(job::status(job), job::OVER_QUOTA)?.last_probe_time,
+            owner => Some(problems::uncreated_pods(snapshot, owner)?.since),
         }
     }
 }
@@ -285,65 +273,39 @@ fn share_out<'a>(
     mut lines: Vec<Line<'a>>,
     now: Time,
 ) -> Vec<(&'a Object, usize)> {
-    // Below zero where a demand has reserved more than is free.
-    let mut left = snapshot.quota_left(namespace);
-    // What is left after the pods have ended that were read from `ending`, and the granted ones.
-    let mut left_later = left.clone();
-    let mut ending = freed_by_ends(snapshot, namespace, now);
-    let (mut grants, mut totals, mut owners) = (Vec::new(), BTreeMap::new(), 0);
+    let mut ledger = QuotaLedger::new(snapshot, namespace, now);
+    let mut grants = Vec::new();
+    let mut totals = BTreeMap::new();
+    let mut owners = 0;
     while owners < GRANTS_MAX
         && let Some((number, demand)) = next(&mut lines)
     {
         let total: &mut usize = totals.entry(&demand.owner.metadata().uid).or_default();
-        let together = demand.together.saturating_sub(*total).max(1);
-        let wanted = demand.count.max(together).min(demand.most.saturating_sub(*total));
-        let mut count = demand.fitting(&left).min(wanted);
-        if count >= together {
+        let needed = demand.needed_after(*total);
+        let wanted = demand.count.max(needed).min(demand.most.saturating_sub(*total));
+        let count = ledger.fitting(&demand.each, demand.end).min(wanted);
+        if count >= needed {
             owners += usize::from(demand.is_new_work && *total == 0);
             *total += count;
             grants.push((demand.owner, count));
-            demand.take(&mut left, count);
-            demand.take(&mut left_later, if demand.ends { 0 } else { count });
-        } else {
-            count = 0;
+            ledger.take(&demand.each, demand.end, count);
         }
-        let needed = if count == 0 { together } else { 1 };
-        if count < wanted
-            && demand.limits(&left).all(|(left, _)| left >= 0)
-            && demand.limits(&left).any(|(left, _)| left > 0)
-            && demand.will_fit(needed, &mut left_later, &mut ending)
-        {
-            demand.take(&mut left, needed);
+        if count == wanted {
+            continue;
         }
-        if count < wanted && demand.limits(&left).any(|(left, _)| left <= 0) {
+        // Only the first demand at a limit reserves, and only if there is room that others could take.
+        let unreserved = ledger.unreserved(&demand.each, demand.end);
+        if unreserved.iter().all(|left| *left >= 0) && unreserved.iter().any(|left| *left > 0) {
+            let since = demand.waiting_since(snapshot).unwrap_or(now);
+            ledger.reserve(&demand.each, demand.end, demand.needed_after(*total), since);
+        }
+        let is_used_up = ledger
+            .unreserved(&demand.each, demand.end)
+            .iter()
+            .any(|left| *left <= 0);
+        if is_used_up || ledger.count_reservations() >= RESERVATIONS_MAX {
             drop(lines.remove(number));
         }
     }
     grants
-}
-
-/// What each pod takes of the limits that is expected to end. A pod that will get no node is not among these.
-fn freed_by_ends(snapshot: &Snapshot, namespace: &str, now: Time) -> impl Iterator<Item = Vec<i128>> {
-    let running = snapshot
-        .ending_pods(namespace)
-        .filter(move |pod| !backfill::is_overdue(snapshot, pod, now));
-    let backlog = snapshot.backlogs().get(namespace).into_iter();
-    let waiting = backlog.flat_map(|it| {
-        it.pods(BacklogPart::WithClass)
-            .chain(it.pods(BacklogPart::WithoutClass))
-    });
-    let (mut batch, mut verdicts) = (None, BTreeMap::new());
-    let starting = waiting.filter(move |&pod| {
-        let verdict = verdicts.entry(gang::job_uid(pod).unwrap_or(&pod.metadata().uid));
-        pod::ends_by_itself(pod)
-            && *verdict.or_insert_with(|| {
-                batch
-                    .get_or_insert_with(|| Batch::new(snapshot, now))
-                    .will_fit(pod)
-            })
-    });
-    running
-        .chain(starting)
-        .map(|pod| snapshot.quota_taken_by(&pod.clone().into()))
-        .fuse()
 }

@@ -11,6 +11,9 @@ use super::gangs::{is_just_bound, seen_pods};
 use crate::evidence::{Evidence, Notes};
 use crate::workload::queue::{LARGE, NODES_MAX, SMALL};
 
+/// After a wait of this length, a reservation may lend its room (docs/use/queue.md).
+const LOAN_SECONDS_MIN: i64 = 60;
+
 pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
     // A reservation can be lost with its leader while the binds of the same batch are not. Each node has at most one free seat then.
     let overtaking_max = evidence.shape.nodes.min(NODES_MAX);
@@ -34,10 +37,17 @@ pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
                 overtaking.clear();
             }
         } else if let Some(large) = waiting.filter(|_| metadata.namespace == SMALL && is_just_bound(pod))
+            && !may_have_borrowed(pod, large)
             && (nominated.is_empty() || pod::status(large).nominated_node_name == pod::spec(pod).node_name)
         {
             overtaking.push(&metadata.name);
         }
     }
     Ok(())
+}
+
+fn may_have_borrowed(small: &Pod, large: &Pod) -> bool {
+    let bound = pod::condition(small, "PodScheduled").and_then(|scheduled| scheduled.last_transition_time);
+    let times = bound.zip(large.metadata().creation_timestamp);
+    times.is_some_and(|(bound, created)| bound.seconds - created.seconds >= LOAN_SECONDS_MIN)
 }

@@ -15,9 +15,6 @@ use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
 use super::{NAME, PODS_PER_PLAN};
 
-/// A waiting Job is checked this often, because the work ahead of it may wait for pods that are no longer expected to end.
-const RECHECK_SECONDS: i64 = 3_600;
-
 /// How many pods the plan may create, if the Job lacks `missing` and the plan has room for `in_plan`. The template has been admitted.
 pub(super) fn allowed(
     context: &JobContext<'_>,
@@ -33,16 +30,23 @@ pub(super) fn allowed(
         missing,
         context.now,
     );
+    let allowed = grant.count.min(in_plan);
     // A Job that needs several plans stays in the line until the last one.
     let stays = job::condition(&context.status, OVER_QUOTA).filter(|_| in_plan < missing);
     if let Some(message) = grant.obstacle.or_else(|| Some(stays?.message.clone())) {
-        wait(context, draft, (OVER_QUOTA, "ExceededQuota"), message);
-        draft.plan.requeue_at(context.now.plus_seconds(RECHECK_SECONDS));
+        let condition = wait(context, draft, (OVER_QUOTA, "ExceededQuota"), message);
+        if allowed > 0 {
+            // The wait for the next pod begins. The line reads this time for the Job's reservation.
+            condition.last_probe_time = Some(context.now);
+        }
+        draft
+            .plan
+            .requeue_at(context.now.plus_seconds(quota_line::RECHECK_SECONDS));
         if grant.count == 0 {
             delete_incomplete_gang(context, draft);
         }
     }
-    grant.count.min(in_plan)
+    allowed
 }
 
 /// Says why admission refuses the pods, and asks for another attempt.
@@ -64,8 +68,13 @@ fn delete_incomplete_gang(context: &JobContext<'_>, draft: &mut Draft) {
     }
 }
 
-/// Sets a condition.
-fn wait(context: &JobContext<'_>, draft: &mut Draft, (name, reason): (&str, &str), message: String) {
+/// Sets a condition, and returns it.
+fn wait<'a>(
+    context: &JobContext<'_>,
+    draft: &'a mut Draft,
+    (name, reason): (&str, &str),
+    message: String,
+) -> &'a mut JobCondition {
     let metadata = context.job.metadata();
     let stored = &context.status.conditions;
     let place = stored.iter().position(|condition| condition.r#type == name);
@@ -75,19 +84,20 @@ fn wait(context: &JobContext<'_>, draft: &mut Draft, (name, reason): (&str, &str
             .warn(&context.key(), &metadata.uid, "FailedCreate", message.as_str());
         draft.plan.drop_last_note_if_recorded(context.snapshot, NAME);
     }
-    let since =
-        job::condition(&context.status, name).map_or(Some(context.now), |said| said.last_transition_time);
+    let said = job::condition(&context.status, name);
     let condition = JobCondition {
         r#type: name.to_owned(),
         status: "True".to_owned(),
-        last_probe_time: since,
-        last_transition_time: since,
+        last_probe_time: said.map_or(Some(context.now), |said| said.last_probe_time),
+        last_transition_time: said.map_or(Some(context.now), |said| said.last_transition_time),
         reason: reason.to_owned(),
         message,
     };
     // The condition returns to its place, so that an unchanged status is not written.
     let conditions = &mut draft.status.conditions;
-    conditions.insert(place.unwrap_or(usize::MAX).min(conditions.len()), condition);
+    let place = place.unwrap_or(usize::MAX).min(conditions.len());
+    conditions.insert(place, condition);
+    &mut conditions[place]
 }
 
 /// Drops both conditions.

@@ -16,6 +16,7 @@ use bosun_proto::{Kind, Resource};
 use super::Batch;
 use super::trial::Assignment;
 use crate::group::GangMiss;
+use crate::pod_end::PodEnd;
 use crate::preemption;
 
 /// What a batch has decided about a gang.
@@ -85,7 +86,7 @@ impl<'a> Batch<'a> {
 
     fn place_together(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>]) -> GangState {
         let group = self.group_of(pods[0]);
-        let end = self.end_in_gap(pods[0]);
+        let end = PodEnd::of(self.snapshot, pods[0], self.now);
         let known = self.groups[group]
             .gang_miss
             .as_ref()

@@ -1,27 +1,26 @@
 //! One batch: finds the best node for each pod, taking into account the pods that the batch has assigned already.
 
-pub(crate) mod backfill;
+mod backfill;
 pub(crate) mod decisions;
 mod gangs;
 mod handover;
 mod holders;
+mod nomination;
 mod outlook;
 pub(crate) mod placeholders;
 pub(crate) mod prefetch;
 mod provisioning;
 mod reservations;
+mod rivals;
 mod trial;
 
-use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use backfill::Gap;
 use bosun_core::admission::node_loss_policy;
 use bosun_core::kinds::job::gang;
 use bosun_core::kinds::{self, pod};
 use bosun_core::plan::Plan;
-use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::{TakenStorage, ephemeral};
 use bosun_proto::Resource;
@@ -29,7 +28,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use decisions::Decision;
 use gangs::GangState;
-use reservations::Blocked;
+use reservations::Reservations;
 use trial::Assignment;
 
 use super::anti_affinity::AntiAffinity;
@@ -72,20 +71,7 @@ pub(crate) struct Batch<'a> {
     taken_storage: TakenStorage,
     /// By the uid of the Job.
     gangs: BTreeMap<&'a str, GangState>,
-    /// Pods without a node that reserve room if a later pod overtakes them, in the order of the queue.
-    blocked: Vec<Blocked<'a>>,
-    /// What is reserved for the pods of each namespace that have had their turn.
-    reserving: BTreeMap<&'a str, ResourceAmounts>,
-    /// Of all nodes together; read only for reservations.
-    capacity: OnceCell<ResourceAmounts>,
-    /// See [`Batch::oldest_served`].
-    oldest_served: BTreeMap<&'a str, i64>,
-    /// The requests of the assigned pods that never end, by node index.
-    lasting: BTreeMap<usize, ResourceAmounts>,
-    /// For a node on which a pod has started: the other node that the pod had reserved. Both by index.
-    vacated: BTreeMap<usize, usize>,
-    /// By node index.
-    gaps: BTreeMap<usize, Gap>,
+    reservations: Reservations<'a>,
     /// The plans that write or note something.
     pub(crate) decisions: Vec<Decision<'a>>,
     /// How many of them only say why a pod waits.
@@ -115,14 +101,8 @@ impl<'a> Batch<'a> {
             anti_affinity: AntiAffinity::new(snapshot),
             taken_storage: TakenStorage::default(),
             gangs: BTreeMap::new(),
-            blocked: Vec::new(),
+            reservations: Reservations::default(),
             explanations: 0,
-            capacity: OnceCell::new(),
-            reserving: BTreeMap::new(),
-            oldest_served: BTreeMap::new(),
-            lasting: BTreeMap::new(),
-            vacated: BTreeMap::new(),
-            gaps: BTreeMap::new(),
             decisions: Vec::new(),
             requeue_at: BTreeMap::new(),
         }
@@ -273,6 +253,9 @@ impl<'a> Batch<'a> {
             self.groups.push(group);
             self.groups.len() - 1
         });
+        if known.is_none() {
+            self.exclude_new_group(group);
+        }
         self.latest = Some((pod, group));
         group
     }
@@ -388,6 +371,9 @@ impl<'a> Batch<'a> {
         let budgets = Budgets::of(self.snapshot);
         let on = |fit: &Fit| {
             let node_info = &self.node_infos[fit.node_index];
+            if group.is_excluded_from(node_info.node) {
+                return None;
+            }
             let others = PreemptionPreview::new(
                 self.snapshot,
                 &self.anti_affinity,
@@ -464,8 +450,21 @@ fn shares_spec(one: &Pod, other: &Pod) -> bool {
         && !ephemeral::is_in(one)
 }
 
-/// Why other pods rule the node out: by this pod's affinity and spread rules, or by their anti-affinity.
+/// Why other pods rule the node out, by their presence or by their reservations.
 fn explain_topology(
+    anti_affinity: &AntiAffinity<'_>,
+    group: &Group<'_>,
+    node_info: &NodeInfo<'_>,
+) -> Option<Objection> {
+    explain_neighbours(anti_affinity, group, node_info).or_else(|| {
+        let is_excluded = group.is_excluded_from(node_info.node);
+        is_excluded
+            .then_some("node(s) were reserved for a pod that anti-affinity keeps apart from this one".into())
+    })
+}
+
+/// Why pods with a node rule the node out: by this pod's affinity and spread rules, or by their anti-affinity.
+fn explain_neighbours(
     anti_affinity: &AntiAffinity<'_>,
     group: &Group<'_>,
     node_info: &NodeInfo<'_>,

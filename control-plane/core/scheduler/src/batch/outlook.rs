@@ -10,8 +10,9 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
 use super::trial::Assignment;
-use super::{Batch, backfill, explain_topology, hash, start};
+use super::{Batch, hash, start};
 use crate::preemption::wants_a_port_of;
+use crate::{pod_end, topology_filters};
 
 /// The requests of the pods of a trial, by node index.
 pub(super) type Planned = BTreeMap<usize, ResourceAmounts>;
@@ -91,14 +92,15 @@ impl<'a> Batch<'a> {
         if collides_with_gang || !self.fits_beside(group, node_index, staying.clone()) {
             return false;
         }
-        for held in node_info.running_pods() {
-            let is_overdue = backfill::is_overdue(self.snapshot, held.pod, self.now);
-            if (is_overdue || !pod::ends_by_itself(held.pod))
-                && wants_a_port_of(ports, held.pod, node_info.node)
-            {
+        if !self.will_suit_neighbours(group, node_index, planned) {
+            return false;
+        }
+        let running = node_info.running_pods().iter();
+        for held in running.filter(|held| !pod_end::is_expected(self.snapshot, held.pod, self.now)) {
+            if wants_a_port_of(ports, held.pod, node_info.node) {
                 return false;
             }
-            if is_overdue {
+            if pod::ends_by_itself(held.pod) {
                 staying.add(&held.holds);
             }
         }
@@ -109,18 +111,28 @@ impl<'a> Batch<'a> {
     fn fits_beside(&self, group: usize, node_index: usize, mut staying: ResourceAmounts) -> bool {
         let node_info = &self.node_infos[node_index];
         staying.add(&self.snapshot.lasting_usage(node_info.name()));
-        staying.add(self.lasting.get(&node_index).unwrap_or(&NO_AMOUNTS));
+        staying.add(self.reservations.lasting.get(&node_index).unwrap_or(&NO_AMOUNTS));
         staying.leaves_room(node_info.allocatable, &self.groups[group].requirements.requests)
-            && self.suits_but_for_room(group, node_index)
+            && self.groups[group].may_use(node_index)
     }
 
-    /// Whether only the requests and ports of other pods can keep a pod of the group off the node.
-    pub(super) fn suits_but_for_room(&self, group: usize, node_index: usize) -> bool {
-        let (group, node_info) = (&self.groups[group], &self.node_infos[node_index]);
-        group
-            .fits
-            .binary_search_by_key(&node_index, |fit| fit.node_index)
-            .is_ok()
-            && explain_topology(&self.anti_affinity, group, node_info).is_none()
+    /// Whether the rules between pods allow a pod of the group on the node, once its rivals have ended that are expected to end.
+    fn will_suit_neighbours(&self, group: usize, node_index: usize, planned: &Planned) -> bool {
+        if !self.groups[group].depends_on_others() {
+            return true;
+        }
+        let node = self.node_infos[node_index].node;
+        let counts = self.groups[group].topology_counts.as_ref();
+        // The planned pods were assigned last. They start together with this pod, so their end does not help.
+        let planned_pods: usize = planned
+            .values()
+            .filter_map(|it| usize::try_from(it.pods).ok())
+            .sum();
+        let (earlier, peers) = self.placed.split_at(self.placed.len() - planned_pods);
+        counts.is_none_or(|counts| topology_filters::explain_spread_and_affinity(counts, node).is_none())
+            && self.rivals_among(group, node_index, peers).is_empty()
+            && self
+                .rivals(group, node_index, earlier)
+                .all(|rival| pod_end::is_expected(self.snapshot, rival, self.now))
     }
 }

@@ -37,3 +37,17 @@ pub(crate) fn taken_port<'a>(
         })
         .copied()
 }
+
+/// True when no pod on the node has one of the pod's ports. Reservations do not count.
+pub(crate) fn has_unused_ports(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> bool {
+    let mut wanted = requirements
+        .host_ports
+        .iter()
+        .filter(|port| port.is_on(node_info.node));
+    !wanted.any(|port| {
+        node_info
+            .host_ports()
+            .iter()
+            .any(|taken| taken.collides_with(port))
+    })
+}

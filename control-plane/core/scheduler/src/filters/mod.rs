@@ -19,7 +19,7 @@ use super::pod_requirements::PodRequirements;
 
 pub(crate) use affinity::NOT_SELECTED;
 pub use affinity::selects;
-pub(crate) use host_ports::taken_port;
+pub(crate) use host_ports::{has_unused_ports, taken_port};
 pub(crate) use resources::INSUFFICIENT;
 pub(crate) use taints::tolerates;
 

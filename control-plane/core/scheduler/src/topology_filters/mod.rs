@@ -10,5 +10,14 @@ use super::topology_counts::TopologyCounts;
 
 /// Why the positions of other pods rule the node out now.
 pub(crate) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {
+    explain_spread_and_affinity(topology_counts, node)
+        .or_else(|| pod_affinity::explain_anti_affinity(topology_counts, node))
+}
+
+/// The part of [`explain`] that waiting for the end of pods is not sure to cure.
+pub(crate) fn explain_spread_and_affinity(
+    topology_counts: &TopologyCounts<'_>,
+    node: &Node,
+) -> Option<Objection> {
     topology_spread::explain(topology_counts, node).or_else(|| pod_affinity::explain(topology_counts, node))
 }

@@ -85,10 +85,12 @@ fn another_team_does_not_get_reserved_room() {
         submit(&mut fixture, "a/small", 1, "cpu: 1");
         serve(&mut fixture, "Deployment", "b/web", "cpu: 1", "");
         fixture.advance(600);
+        // The long pod may wait for the small one, which has borrowed the room.
+        end(&mut fixture, "a/small", 1);
         end(&mut fixture, "a/long", 1);
         assert_eq!(counts(&fixture, ["a/large", "b/web"]), [pods, 0]);
         end(&mut fixture, "a/large", pods);
-        assert_eq!(counts(&fixture, ["a/small", "b/web"]), [1, 1]);
+        assert_eq!(counts(&fixture, ["b/web"]), [1]);
     }
 }
 

@@ -3,6 +3,7 @@
 mod chunks_tests;
 mod gang_tests;
 mod image_tests;
+mod loan_tests;
 mod preassigned_tests;
 mod preemption_tests;
 mod priority_tests;

@@ -1,4 +1,5 @@
-//! The rules of docs/use/queue.md, for single pods without deadlines on one node with one resource.
+//! The rules of docs/use/queue.md, for single pods without deadlines on one node with one resource, before any room is lent.
+//! [`super::queue_model_cluster`] has the other cases.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -19,6 +20,8 @@ pub(super) struct Work {
     pub(super) created: usize,
     pub(super) runs: bool,
     pub(super) reserved_at: Option<usize>,
+    /// For a holder in a round of turns: at least so many CPUs become free before it starts.
+    pub(super) freed: usize,
 }
 
 /// The unfinished work.
@@ -56,8 +59,6 @@ impl Model {
         let mut waiting: BTreeSet<_> = (0..self.works.len()).filter(|it| !self.works[*it].runs).collect();
         let teams: BTreeSet<_> = waiting.iter().map(|it| self.works[*it].team).collect();
         let weights: usize = teams.iter().map(|team| TEAMS[*team].1).sum();
-        let ending = self.works.iter().filter(|it| it.runs && !it.never_ends);
-        let smallest = ending.map(|it| it.cpus).min().unwrap_or(0);
         let (mut holders, mut blocked) = (Vec::<Work>::new(), Vec::<usize>::new());
         while let Some(turn) = waiting
             .iter()
@@ -70,11 +71,8 @@ impl Model {
                 uncreated.is_none_or(|it| (work.is_urgent, work.is_replacement) >= (it.is_urgent, true));
             // Reserved room goes only to work that the holders leave room for, whichever pod ends next.
             let fits = |holders: &[Work]| {
-                let freed = if may_backfill && holders.iter().all(|it| used + it.cpus > CPUS) {
-                    smallest
-                } else {
-                    0
-                };
+                let least = holders.iter().map(|it| it.freed).min();
+                let freed = least.filter(|_| may_backfill).unwrap_or(0);
                 used + work.cpus + cpus(holders, |_| true).saturating_sub(freed) <= CPUS
             };
             while fits(&holders)
@@ -127,11 +125,20 @@ impl Model {
     /// Work that does not fit beside the pods that never end reserves nothing.
     fn reserve(&mut self, number: usize) -> Option<Work> {
         let lasting = self.running(|it| it.never_ends);
+        let lacks_room = self.running(|_| true) + self.works[number].cpus > CPUS;
+        let ending = self
+            .works
+            .iter()
+            .filter(|it| lacks_room && it.runs && !it.never_ends);
+        let freed = ending.map(|it| it.cpus).min().unwrap_or(0);
         let work = &mut self.works[number];
         self.reservations += 1;
         work.reserved_at =
             (lasting + work.cpus <= CPUS).then_some(work.reserved_at.unwrap_or(self.reservations));
-        work.reserved_at.map(|_| work.clone())
+        work.reserved_at.map(|_| Work {
+            freed,
+            ..work.clone()
+        })
     }
 
     fn running(&self, selects: impl Fn(&Work) -> bool) -> usize {

@@ -102,8 +102,10 @@ impl Cluster {
     /// Moves the clock, and lets the programs act.
     pub(super) fn tick(&mut self) {
         self.fixture.advance(TICK_SECONDS);
+        // Each submission takes a second, so a stream of short pods would keep up with the clock.
+        let now = self.now();
         self.note_starts();
-        while let Some(number) = self.runs.iter().position(|run| self.is_done(run)) {
+        while let Some(number) = self.runs.iter().position(|run| self.is_done(run, now)) {
             let run = self.runs.remove(number);
             end(&mut self.fixture, &run.name, run.work.pods);
             self.progressed = self.now();
@@ -173,9 +175,9 @@ impl Cluster {
         bound > 0
     }
 
-    fn is_done(&self, run: &Run) -> bool {
+    fn is_done(&self, run: &Run, now: i64) -> bool {
         run.started
-            .is_some_and(|started| started + run.work.seconds <= self.now())
+            .is_some_and(|started| started + run.work.seconds <= now)
             && self
                 .runs
                 .iter()

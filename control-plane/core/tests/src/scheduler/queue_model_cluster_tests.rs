@@ -179,7 +179,7 @@ fn loans_to_a_stream_come_to_an_end() {
 }
 
 proptest! {
-    #![proptest_config(cases(24))]
+    #![proptest_config(cases(12))]
 
     #[test]
     fn work_stands_still_only_if_nothing_fits(

@@ -293,7 +293,7 @@ fn a_reservation_gives_way_to_a_higher_priority_and_ends_beside_an_overdue_pod()
     fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system, annotations: {bosun.dev/priority-scope: namespace}}}");
     submit(&mut fixture, "heavy/first", 1, "cpu: 1");
     submit(&mut fixture, "a/large", 1, "cpu: 4");
-    submit(&mut fixture, "a/small", 1, "cpu: 1");
+    serve(&mut fixture, "ReplicaSet", "a/small", "cpu: 1", "");
     submit_with(&mut fixture, "a/urgent", 1, "cpu: 1", ("", "priority: 5"));
     assert_eq!(counts(&fixture, ["a/urgent"]), [1]);
     end(&mut fixture, "a/urgent", 1);

@@ -84,6 +84,8 @@ fn the_preemptor_waits_for_proof_if_the_node_of_the_user_is_lost() {
     lose_n1(&mut fixture);
     assert_eq!(node_of(&fixture, "next"), "");
     fixture.declare_off("n1");
+    // The monitor ends the user in one round, and fences the idle holder in the next.
+    lose_n1(&mut fixture);
     lose_n1(&mut fixture);
     assert_eq!(node_of(&fixture, "next"), "n2");
 }

@@ -29,7 +29,7 @@ const ROTATED: &str = "the node keeps only the last 10 to 20 MiB of a run";
 pub(crate) enum Follow {
     /// From a writer in this process, which reports each change.
     Notified(watch::Receiver<LogProgress>),
-    /// By looking at the file, as long as the container runs: a container engine writes it.
+    /// By looking at the file, as long as the run is in progress: a container engine writes it, or the process has just exited.
     Polled(Box<dyn Fn() -> bool + Send + Sync>),
 }
 

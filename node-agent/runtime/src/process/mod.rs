@@ -373,9 +373,12 @@ impl Runtime for ProcessRuntime {
         let progress = shared
             .runs
             .with_running(&id, |running| running.container.progress.clone());
-        let follow = progress.map(Follow::Notified);
         let path = run_path(&shared.logs_root, &id);
-        Ok(logs::read(&shared.host.disk, path, follow, &request))
+        // The last output is stored after the process was reaped, when the run no longer counts as running.
+        let polled = Arc::clone(shared);
+        let is_in_progress = Box::new(move || polled.runs.is_in_progress(&id));
+        let follow = progress.map_or(Follow::Polled(is_in_progress), Follow::Notified);
+        Ok(logs::read(&shared.host.disk, path, Some(follow), &request))
     }
 
     async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bosun_runtime::supervisor::Lifetime;
 use bosun_runtime::{Cleanup, ExecInput, LogRequest, RunState, Runtime, RuntimeEvent, StopSignal};
 use bosun_runtime_testing::processes::{gone, id, rig, rig_of, shell, spec, state_and_parent};
+use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal};
 
 #[tokio::test]
@@ -178,6 +179,26 @@ async fn an_escaped_grandchild_that_holds_the_output_open_does_not_hold_up_the_e
     for pid in output.lines().filter_map(|line| line.parse().ok()) {
         rustix::process::kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
     }
+}
+
+/// `bosun run` succeeded without showing the output of a short container.
+#[tokio::test]
+async fn a_follower_that_comes_just_after_the_exit_gets_the_last_output() {
+    let mut rig = rig().await;
+    // An unfinished line is stored only when the output ends.
+    rig.runtime()
+        .start(shell("p", "printf '%s\\nlast' $$; exec sleep 1000"));
+    rig.started().await;
+    let line = rig.open("p", true).await.recv().await.unwrap().unwrap();
+    let pid: i32 = std::str::from_utf8(&line).unwrap().trim().parse().unwrap();
+    // Another writer of the pipe delays that end.
+    let flags = OFlags::WRONLY | OFlags::CLOEXEC;
+    let _writer = rustix::fs::open(format!("/proc/{pid}/fd/1"), flags, Mode::empty()).unwrap();
+    rig.runtime().signal(&id("p", 0), StopSignal::Kill);
+    while state_and_parent(pid).is_some() {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(rig.output("p", true).await, format!("{pid}\nlast"));
 }
 
 #[tokio::test]

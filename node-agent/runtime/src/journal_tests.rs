@@ -1,6 +1,7 @@
 //! The journal after restarts, crashes, damage and rewriting, on a disk in memory.
 
 use super::*;
+use crate::journal_format::wall;
 
 fn id(pod: &str, container: &str, run: u32) -> ContainerId {
     ContainerId {

@@ -22,6 +22,7 @@ mod hosts_file;
 pub mod inspection;
 mod interface;
 mod journal;
+mod journal_format;
 mod lease_enforcement;
 pub mod linux;
 mod logs;

@@ -120,18 +120,19 @@ const CONTROLLERS: Layers = &[
 ];
 
 const RUNTIME: Layers = &[
-    &[
-        "agent_address",
-        "error",
-        "exit",
-        "hosts_file",
-        "journal_tests",
-        "linux",
-    ],
+    &["agent_address", "error", "exit", "hosts_file", "linux"],
     &["directory_identity", "mount", "volume_uses"],
     &["device"],
     &["container"],
-    &["fence", "journal", "prepare", "streams", "volumes"],
+    &["journal_format"],
+    &[
+        "fence",
+        "journal",
+        "journal_tests",
+        "prepare",
+        "streams",
+        "volumes",
+    ],
     &["logs", "run_table"],
     &["interface", "lease_enforcement", "termination_message"],
     &["freeze"],

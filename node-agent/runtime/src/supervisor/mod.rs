@@ -66,7 +66,7 @@ const COPIES: u32 = 13;
 /// From these abilities on, the supervisor can feed a watchdog.
 const WATCHDOG: u32 = 13;
 /// From these abilities on, a user may have a name instead of an ID. Older supervisors would run such a container as root.
-const USER_NAMES: u32 = 13;
+const USER_NAMES: u32 = 14;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

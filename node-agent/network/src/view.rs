@@ -20,6 +20,8 @@ pub(crate) const LOCAL: &str = "local/";
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View {
     records: BTreeMap<String, Value>,
+    /// The name server of a private network, whose pods do not reach the cluster's address for DNS.
+    pub(crate) private_name_server: Option<Ipv4Addr>,
 }
 
 /// The values of one variant, among the records whose keys have a prefix.
@@ -79,6 +81,7 @@ impl View {
         });
         Self {
             records: services.chain(settings).collect(),
+            private_name_server: self.private_name_server,
         }
     }
 
@@ -109,6 +112,12 @@ impl View {
     pub fn ranges(&self) -> Option<Ranges> {
         let settings = self.settings()?;
         Ranges::parse(&settings.pod_cidr, &settings.service_cidr)
+    }
+
+    /// Where pods reach the name server.
+    pub(crate) fn name_server(&self) -> Option<Ipv4Addr> {
+        self.private_name_server
+            .or_else(|| Some(self.ranges()?.dns_address()))
     }
 
     /// A node's part of the range for pods.

@@ -52,7 +52,7 @@ pub(crate) fn start_of_authority() -> Option<Record> {
 }
 
 fn in_cluster(view: &View, labels: &[&str]) -> Option<Vec<RData>> {
-    let name_server = || Some(vec![RData::A(view.ranges()?.dns_address().into())]);
+    let name_server = || Some(vec![RData::A(view.name_server()?.into())]);
     match labels {
         [] => {
             let server = absolute(&format!("ns.dns.{CLUSTER_DOMAIN}"))?;
@@ -177,6 +177,18 @@ pub(crate) fn absolute(name: &str) -> Option<Name> {
 mod tests {
     use super::*;
     use crate::testing::{backend, service, view};
+
+    #[test]
+    fn kube_dns_is_the_name_server_of_a_private_network() {
+        let address = Ipv4Addr::new(10, 191, 7, 1);
+        let mut view = view([]);
+        view.private_name_server = Some(address);
+        let name = absolute("kube-dns.kube-system.svc.cluster.local").unwrap();
+        assert_eq!(
+            lookup(&view, &name),
+            Lookup::Found(vec![RData::A(address.into())])
+        );
+    }
 
     #[test]
     fn a_service_called_kube_dns_keeps_its_name() {

@@ -37,7 +37,7 @@ const ALIASES_MAX: usize = 8;
 
 /// Serves until it is dropped.
 pub(crate) struct NameServer {
-    pub(super) address: Ipv4Addr,
+    pub(crate) address: Ipv4Addr,
     _tasks: JoinSet<()>,
 }
 

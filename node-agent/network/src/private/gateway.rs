@@ -49,7 +49,7 @@ pub struct Gateway {
     namespace: Namespace,
     routes: watch::Sender<Routes>,
     names: Arc<RwLock<View>>,
-    _name_server: NameServer,
+    name_server: NameServer,
     _task: JoinSet<()>,
 }
 
@@ -79,7 +79,7 @@ impl Gateway {
             namespace,
             routes,
             names,
-            _name_server: name_server,
+            name_server,
             _task: task,
         })
     }
@@ -92,6 +92,7 @@ impl Gateway {
 
     /// Open TCP connections keep their backends.
     pub fn follow(&self, mut routes: Routes) {
+        routes.names.private_name_server = Some(self.name_server.address);
         *self.names.write() = std::mem::take(&mut routes.names);
         self.routes.send_replace(routes);
     }

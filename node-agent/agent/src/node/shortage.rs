@@ -109,11 +109,13 @@ impl Shortage {
             .is_some_and(|amount| *amount > self.negligible())
     }
 
-    /// The removal of images takes a while. There is no time for that once a quarter of the remaining room is gone.
+    /// The removal of images takes a while. There is no time for that once a quarter of the remaining room is gone, or if
+    /// next to nothing is left.
     fn can_wait_for_reclaim(&self) -> bool {
         self.scarce.is_on_disk()
             && self.latest.at < self.first.at + RECLAIM_TIMEOUT
             && self.latest.level.free > self.first.level.free / 4 * 3
+            && self.latest.level.free > self.negligible()
     }
 
     /// The large pods, if their eviction would end the shortage. They must also have half of the reserve: a slowly growing claim
@@ -219,6 +221,8 @@ mod tests {
         let steps = [(0, 96, [500, 0, 0]), (1, 86, [510, 0, 0]), (2, 66, [530, 0, 0])];
         check(ScarceResource::Disk, &steps, "wait a");
         check(ScarceResource::Memory, &steps[..2], "a");
+        let full = [0, 1].map(|second| (second, 1, [500, 0, 0]));
+        check(ScarceResource::Disk, &full, "a");
     }
 
     #[test]

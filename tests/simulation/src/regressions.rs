@@ -181,7 +181,7 @@ fn lost_writes() -> Plan {
 }
 
 /// Servers exited, and stayed down unless something started them again.
-pub(crate) fn full_disks() -> Regression {
+fn full_disks() -> Regression {
     Regression {
         name: "servers_return_when_their_disks_have_room",
         seed: 1,

@@ -47,9 +47,3 @@ fn a_cut_off_kernel_overwrites_nothing() {
     let report = Case::Regression(Box::new(regressions::cut_off_writer())).run();
     assert_eq!(report.failure(), None);
 }
-
-#[test]
-fn servers_return_when_their_disks_have_room() {
-    let report = Case::Regression(Box::new(regressions::full_disks())).run();
-    assert_eq!(report.failure(), None);
-}

@@ -23,8 +23,8 @@ use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
 use super::pod_images::{PodImages, entrypoint};
 use super::{
-    ABILITIES, COPIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, copy, health,
-    image_support, logs, messages, prepare, session, streams, usage, watchdog,
+    ABILITIES, COPIES, IMAGES, LASTING_MARKS, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, copy,
+    health, image_support, logs, messages, prepare, session, streams, usage, watchdog,
 };
 use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
@@ -356,6 +356,10 @@ impl Runtime for SupervisedRuntime {
 
     fn watchdog_time(&self) -> Option<Duration> {
         self.watchdog_time.get().copied()
+    }
+
+    fn can_mark_removed_pods(&self) -> bool {
+        self.shared.abilities.load(Ordering::Relaxed) >= LASTING_MARKS
     }
 
     fn clean_up(&self, what: Cleanup) {

@@ -67,6 +67,8 @@ const COPIES: u32 = 13;
 const WATCHDOG: u32 = 13;
 /// From these abilities on, a user may have a name instead of an ID. Older supervisors would run such a container as root.
 const USER_NAMES: u32 = 14;
+/// From these abilities on, a pod that is marked as finished during its removal keeps that mark.
+const LASTING_MARKS: u32 = 14;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

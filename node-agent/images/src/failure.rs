@@ -55,11 +55,20 @@ impl Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::new(Cause::DiskFull, error),
-            _ => Self::other(error),
+        if is_disk_full(&error) {
+            Self::new(Cause::DiskFull, error)
+        } else {
+            Self::other(error)
         }
     }
+}
+
+/// Whether a write has failed for lack of space, inodes or quota.
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 /// Puts what failed before the reason, and keeps the kind of the error.

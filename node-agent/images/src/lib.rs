@@ -20,6 +20,7 @@ mod registry;
 mod store;
 mod unpack;
 
+pub use failure::is_disk_full;
 pub use interface::{Credential, Image, ImageConfig, ImageError, PullPolicy, Request, Settings};
 pub use name::full_name;
 pub use ownership::{SubordinateIds, uses_user_xattrs};

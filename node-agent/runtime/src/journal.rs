@@ -92,12 +92,7 @@ impl Journal {
         state.session = session;
         match self.rewrite(&mut state) {
             // A node has to start on a full disk, because only its agent can free that disk.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-                ) =>
-            {
+            Err(error) if bosun_images::is_disk_full(&error) => {
                 self.fall_behind(&mut state, &error);
                 Ok(())
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::FutureExt as _;
 use serde::Deserialize;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
@@ -117,6 +118,9 @@ async fn ask_helper(program: &str, server: &str) -> io::Result<Option<Credential
         .take()
         .zip(helper.stdout.take())
         .expect("both are pipes");
+    // Read in the background: a full pipe would block the helper, and a daemon that it starts may keep the pipe open.
+    let (reading, errors) = read_text(helper.stderr.take().expect("it is a pipe")).remote_handle();
+    bosun_host::spawn(reading);
     // A helper with a single login need not read its input.
     drop(input.write_all(key(server).as_bytes()).await);
     drop(input);
@@ -127,7 +131,7 @@ async fn ask_helper(program: &str, server: &str) -> io::Result<Option<Credential
         Err(_) if answer.contains("credentials not found") => Ok(None),
         Err(_) => {
             let status = status?;
-            let mut explanation = read_text(helper.stderr.take().expect("it is a pipe")).await?;
+            let mut explanation = errors.await?;
             // Helpers also explain failures on standard output. Output that might be a login is never shown.
             if !status.success() && !answer.contains('{') {
                 explanation.insert_str(0, &answer);

@@ -244,9 +244,21 @@ impl<'a> Repository<'a> {
         Ok(to)
     }
 
+    /// Whether the registry denies having the image. A rejected login says nothing about the image.
+    fn denies_image(&self, response: &Response) -> bool {
+        match (response.status().as_u16(), self.login) {
+            (404, _) | (401 | 403, None) => true,
+            // The token is valid, but not for this repository. Docker Hub answers so if the repository does not exist.
+            (401 | 403, Some(_)) => header(response, "www-authenticate")
+                .is_some_and(|challenge| challenge.contains("insufficient_scope")),
+            _ => false,
+        }
+    }
+
     /// Explains an error status. Of the body, only a registry's own error message is shown, since the server may be any service.
     async fn refusal(&self, response: Response) -> Failure {
         let (status, pause) = (response.status(), retry_after(&response));
+        let is_absent = self.denies_image(&response);
         let mut message = vec![format!("{} answered {status}", authority(response.url()))];
         let body: Value =
             serde_json::from_slice(&document(response).await.unwrap_or_default()).unwrap_or_default();
@@ -270,7 +282,7 @@ impl<'a> Repository<'a> {
             _ => Cause::Other,
         };
         Failure {
-            is_absent: matches!(status.as_u16(), 401 | 403 | 404),
+            is_absent,
             ..Failure::new(cause, message.concat() + cure)
         }
     }

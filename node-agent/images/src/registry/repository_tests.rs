@@ -267,10 +267,29 @@ async fn a_private_certificate_has_to_be_named() {
 }
 
 #[tokio::test]
+async fn a_denial_counts_without_a_login_and_with_a_valid_token() {
+    for status in [401, 403] {
+        let registry = registry();
+        registry.intercept(move |_, _| Reply::new(status, ""));
+        let name: ImageName = format!("{}/app", registry.address()).parse().unwrap();
+        let registries = Registries::default();
+        let clients = Clients::new(&registries.ca_files).unwrap();
+        let endpoints = registries.endpoints(&name.registry).unwrap();
+        let mut anonymous = Repository::new(&clients, &registries, &endpoints[0], &name, None);
+        assert!(anonymous.contents().await.is_err_and(|failure| failure.is_absent));
+
+        registry.intercept(move |_, _| {
+            Reply::new(status, "").header("www-authenticate", r#"Bearer error="insufficient_scope""#)
+        });
+        assert!(pull(&registry).await.unwrap_err().is_absent);
+    }
+}
+
+#[tokio::test]
 async fn only_a_denied_manifest_means_that_the_image_is_absent() {
     for (path, status, expected) in [
-        ("manifests", 401, true),
-        ("manifests", 403, true),
+        ("manifests", 401, false),
+        ("manifests", 403, false),
         ("manifests", 404, true),
         ("manifests", 400, false),
         ("manifests", 408, false),

@@ -149,6 +149,7 @@ fn a_refusal_says_why_the_node_has_no_login() {
     for (script, is_shown) in [
         ("echo words; exit 1", true),
         ("echo words >&2; exit 1", true),
+        ("yes words | head -c 200000 >&2; exit 1", true),
         ("echo words", false),
         (r#"echo '{"Secret": "words'; exit 1"#, false),
     ] {

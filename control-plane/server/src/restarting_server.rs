@@ -84,7 +84,7 @@ impl RestartingServer {
                     self.running = Some(server);
                     return Ok(self.config.listen);
                 }
-                Err(error) if may_come_from_a_write(&error) && self.must_wait().await => {
+                Err(error) if may_come_from_a_write(&error) && self.must_wait(&error.to_string()).await => {
                     self.full_disk_failure = Some(error.to_string());
                 }
                 Err(error) => return Err(error),
@@ -106,7 +106,7 @@ impl RestartingServer {
             failure = server.failed() => failure,
             () = server.restart_requested() => return Ok(RestartReason::Requested),
         };
-        if !self.must_wait().await {
+        if !self.must_wait(&failure).await {
             return Err(failure);
         }
         self.full_disk_failure = Some(failure);
@@ -130,7 +130,7 @@ impl RestartingServer {
         let deadline = Instant::now() + WAIT_MAX;
         while Instant::now() < deadline {
             sleep(PROBE_INTERVAL).await;
-            if !self.must_wait().await {
+            if !self.is_disk_full().await {
                 tracing::warn!(
                     "the disk of the server was full, and has room now; starting the server again"
                 );
@@ -139,25 +139,33 @@ impl RestartingServer {
         }
     }
 
-    /// Whether the disk is full, and this server waits then. The failure itself cannot tell, because the raft library passes on only
-    /// its text.
-    async fn must_wait(&self) -> bool {
-        if self.on_full_disk == OnFullDisk::Fail {
-            return false;
-        }
+    /// Whether this server waits for room after the failure. The disk may have room again already, because an agent evicts pods just
+    /// then. The probe is for failures that do not name their cause.
+    async fn must_wait(&self, failure: &str) -> bool {
+        self.on_full_disk == OnFullDisk::Wait && (names_full_disk(failure) || self.is_disk_full().await)
+    }
+
+    async fn is_disk_full(&self) -> bool {
         let disk = Arc::clone(&self.host.disk);
         let directory = self.config.data_directory.clone();
         let probed = self
             .host
             .workers
             .run("space-probe", move || probe(&*disk, &directory));
-        probed.await.flatten().is_err_and(|error| {
-            matches!(
-                error.kind(),
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-            )
-        })
+        probed
+            .await
+            .flatten()
+            .is_err_and(|error| names_full_disk(&error.to_string()))
     }
+}
+
+/// Whether the message contains the text of ENOSPC, of EDQUOT or of their [`io::ErrorKind`]. The raft library passes on only the text
+/// of an error.
+fn names_full_disk(message: &str) -> bool {
+    let message = message.to_lowercase();
+    ["no space left", "no storage space", "quota exceeded"]
+        .iter()
+        .any(|text| message.contains(text))
 }
 
 /// False for the errors that room on the disk would certainly not cure.
@@ -211,6 +219,21 @@ mod tests {
             disk.set_capacity(Some(enough));
             timeout(delay_max * 2, starting).await.unwrap().unwrap();
             server.stop().await;
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_disk_is_recognized_when_it_has_room_again() {
+        let (server, _) = server_with(64 << 20, OnFullDisk::Wait);
+        let kinds = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
+        let of_system = (1..=133).map(io::Error::from_raw_os_error);
+        for error in of_system.chain(kinds.map(io::Error::from)) {
+            let failure = format!("cannot write a snapshot: {error}");
+            if kinds.contains(&error.kind()) {
+                assert!(server.must_wait(&failure).await, "{failure}");
+            } else {
+                assert!(!names_full_disk(&failure), "{failure}");
+            }
         }
     }
 

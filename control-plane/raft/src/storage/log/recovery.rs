@@ -108,6 +108,9 @@ impl Recovered {
             }
             cut_torn_end(path, &*file, bytes, base, offset)?;
         }
+        if is_last {
+            rewrite_end(&*file, &bytes[..offset], self.durable_end.saturating_sub(base))?;
+        }
         // What was found may still be in the kernel's memory only; from here on it counts as durable.
         file.sync()?;
         self.contents.segments.insert(base, Arc::clone(&file));
@@ -181,6 +184,16 @@ fn read_whole(file: &dyn DiskFile, bytes: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
+/// Writes the bytes after `durable_length` again. After a failed sync, Linux may keep unwritten pages in its cache and mark them as
+/// clean, so another sync alone would skip them.
+fn rewrite_end(file: &dyn DiskFile, bytes: &[u8], durable_length: u64) -> io::Result<()> {
+    let start = usize::try_from(durable_length).map_err(io::Error::other)?;
+    if start < bytes.len() {
+        file.write_at(durable_length, &bytes[start..])?;
+    }
+    Ok(())
+}
+
 /// Compares blocks, because the unused part of a segment has many megabytes.
 fn is_zero(bytes: &[u8]) -> bool {
     static ZEROS: [u8; 4096] = [0; 4096];
@@ -239,4 +252,23 @@ fn corrupt(path: &Path, what: &str) -> io::Error {
         "log {} {what}: data that was once safe is damaged",
         path.display()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use bosun_host_testing::SimulatedDisk;
+
+    use super::*;
+
+    #[test]
+    fn only_the_bytes_after_the_durable_ones_are_written_again() {
+        let (disk, path) = (SimulatedDisk::new(), Path::new("/log/segment"));
+        disk.create_directory(Path::new("/log")).unwrap();
+        let file = disk.open(path, OpenMode::WriteOrCreate).unwrap();
+        for (durable_length, expected) in [(0, b"abcd-"), (3, b"---d-"), (4, b"-----")] {
+            file.write_at(0, b"-----").unwrap();
+            rewrite_end(&*file, b"abcd", durable_length).unwrap();
+            assert_eq!(disk.read(path).unwrap(), expected);
+        }
+    }
 }

@@ -18,7 +18,8 @@ use bosun_proto::node::{
     ReportResponse, SendLogsResponse, SessionEvent, VoterSet, Voters,
 };
 use bosun_runtime::{
-    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal, StreamError,
+    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
+    StreamError, Usage,
 };
 use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
@@ -32,10 +33,12 @@ use crate::shutdown::Shutdown;
 mod fencing_tests;
 mod hedging_tests;
 mod pause_tests;
+mod process_limit_tests;
 mod release_tests;
 mod takeover_tests;
 
 const STATE_VERSION: u64 = 17;
+const PIDS_LIMIT: u64 = 200;
 
 /// What the three servers do, and what they have received.
 struct Script {
@@ -88,6 +91,10 @@ struct Script {
     connected: Vec<u64>,
     /// The phase and reason of each pod, as last reported.
     told: BTreeMap<String, (String, String)>,
+    /// The reason and message of each reported Warning.
+    warnings: Vec<String>,
+    /// What the runtime measures.
+    usages: Option<Vec<(ContainerId, Usage)>>,
     /// The requests to the runtime, and their times.
     asked: Vec<(Instant, String)>,
     /// Until when fenced containers may run.
@@ -255,6 +262,11 @@ impl NodeAgents for Server {
         for condition in report.conditions {
             script.conditions.insert(condition.r#type, condition.reason);
         }
+        for event in report.events.iter().filter(|event| event.warning) {
+            script
+                .warnings
+                .push(format!("{}: {}", event.reason, event.message));
+        }
         for pod in report.pods {
             assert_eq!(report.state_version, STATE_VERSION);
             let status = pod.status.unwrap();
@@ -368,6 +380,10 @@ impl Runtime for Instantly {
 
     fn clean_up(&self, _: Cleanup) {}
 
+    async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
+        self.script.lock().unwrap().usages.clone()
+    }
+
     async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
         Err(StreamError::Unsupported)
     }
@@ -425,6 +441,8 @@ fn spawn_rig_with(seed: u64) -> Shared {
         sessions: 0,
         connected: Vec::new(),
         told: BTreeMap::new(),
+        warnings: Vec::new(),
+        usages: None,
         asked: Vec::new(),
         until: None,
         suspended: Duration::ZERO,
@@ -452,6 +470,7 @@ fn spawn_rig_with(seed: u64) -> Shared {
     };
     let config = Config {
         insecure_plaintext: true,
+        pids_limit: Some(PIDS_LIMIT),
         shutdown: script.lock().unwrap().shutdown.clone(),
         ..Config::new("node-1", vec!["one:1".to_owned()], "/data")
     };

@@ -24,6 +24,19 @@ fn no_room_is_reserved_beside_pods_that_will_not_end() {
 }
 
 #[test]
+fn room_is_reserved_beside_a_pod_that_waits_for_a_busy_node() {
+    let mut fixture = cluster(&["9"]);
+    set_quota(&mut fixture, "a", "requests.cpu: 3");
+    submit(&mut fixture, "b/busy", 1, "cpu: 9");
+    submit(&mut fixture, "a/first", 1, "cpu: 1");
+    submit(&mut fixture, "a/large", 1, "cpu: 3");
+    submit(&mut fixture, "a/small", 1, "cpu: 2");
+    end(&mut fixture, "b/busy", 1);
+    end(&mut fixture, "a/first", 1);
+    assert_eq!(counts(&fixture, ["a/large", "a/small"]), [1, 0]);
+}
+
+#[test]
 fn a_limit_holds_up_only_the_work_that_counts_against_it() {
     let mut fixture = cluster(&["9"]);
     set_quota(&mut fixture, "a", "pods: 3, requests.ephemeral-storage: 1Gi");

@@ -60,6 +60,30 @@ fn the_user_is_not_preempted_for_a_pod_that_lacks_another_claim() {
 }
 
 #[test]
+fn the_users_of_two_claims_are_preempted_only_if_they_share_a_node() {
+    for (node, expected) in [("n1", true), ("n2", false)] {
+        let mut fixture = cluster_with_user();
+        add_claim(&mut fixture, "logs", "now", "ReadWriteOncePod");
+        provision(&mut fixture, "logs", &NODES);
+        add_pod(
+            &mut fixture,
+            "logger",
+            "logs",
+            &format!("nodeSelector: {{zone: {node}}}"),
+        );
+        fixture.run("logger");
+        fixture.apply(
+            "{apiVersion: v1, kind: Pod, metadata: {name: next}, spec: {priority: 1, containers: [{name: a, image: x}], volumes: [\
+             {name: a, persistentVolumeClaim: {claimName: data}}, {name: b, persistentVolumeClaim: {claimName: logs}}]}}",
+        );
+        fixture.settle();
+        let preempted =
+            ["user", "logger"].map(|name| fixture.reasons(Kind::Pod, name).contains(&"Preempted"));
+        assert_eq!(preempted, [expected; 2], "{node}");
+    }
+}
+
+#[test]
 fn the_preemptor_keeps_its_turn_and_starts_only_after_the_release() {
     let mut fixture = cluster_with_user();
     create_pod(&mut fixture, "next", "data", HIGH);

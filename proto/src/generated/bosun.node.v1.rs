@@ -8,21 +8,31 @@ pub struct CsiVolume {
     pub obstacle: ::prost::alloc::string::String,
     /// Absent if the driver has no CSIDriver object.
     #[prost(message, optional, tag = "2")]
-    pub driver: ::core::option::Option<super::super::super::k8s::io::api::storage::v1::CsiDriverSpec>,
+    pub driver: ::core::option::Option<
+        super::super::super::k8s::io::api::storage::v1::CsiDriverSpec,
+    >,
     /// The attachmentMetadata of the VolumeAttachment.
     #[prost(btree_map = "string, string", tag = "3")]
-    pub publish_context:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub publish_context: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// The content of the Secrets that the PersistentVolume names for the calls on the node.
     #[prost(btree_map = "string, string", tag = "4")]
-    pub stage_secrets:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub stage_secrets: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(btree_map = "string, string", tag = "5")]
-    pub publish_secrets:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub publish_secrets: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(btree_map = "string, string", tag = "6")]
-    pub expand_secrets:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub expand_secrets: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// Unless 0, the agent expands the mounted volume to this size, and reports a VolumeExpansion.
     #[prost(int64, tag = "7")]
     pub expand_to_bytes: i64,
@@ -67,8 +77,10 @@ pub struct RegisteredCsiDriver {
     #[prost(int64, tag = "3")]
     pub volumes_max: i64,
     #[prost(btree_map = "string, string", tag = "4")]
-    pub topology:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub topology: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for RegisteredCsiDriver {
     const NAME: &'static str = "RegisteredCsiDriver";
@@ -110,12 +122,18 @@ impl ::prost::Name for VolumeExpansion {
 pub struct WantedImages {
     /// Those that the node keeps, and those that its pods or prefetches name.
     #[prost(message, repeated, tag = "1")]
-    pub loaded: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::images::v1::LoadedImage>,
+    pub loaded: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::images::v1::LoadedImage,
+    >,
     #[prost(message, repeated, tag = "2")]
-    pub prefetches: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::images::v1::ImagePrefetch>,
+    pub prefetches: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::images::v1::ImagePrefetch,
+    >,
     /// The logins of the prefetches.
     #[prost(message, repeated, tag = "3")]
-    pub secrets: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::core::v1::Secret>,
+    pub secrets: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::core::v1::Secret,
+    >,
     /// The SHA-256 of the archives that are still loaded. The node may keep these for later pods.
     #[prost(string, repeated, tag = "4")]
     pub current_archives: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -210,7 +228,9 @@ pub struct ImageReport {
     #[prost(int64, tag = "2")]
     pub generation: i64,
     #[prost(message, optional, tag = "3")]
-    pub copy: ::core::option::Option<super::super::super::k8s::io::api::images::v1::ImageCopy>,
+    pub copy: ::core::option::Option<
+        super::super::super::k8s::io::api::images::v1::ImageCopy,
+    >,
 }
 impl ::prost::Name for ImageReport {
     const NAME: &'static str = "ImageReport";
@@ -242,10 +262,10 @@ pub mod node_images_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What agents with the built-in image runtime use. The leader answers.
     #[derive(Debug, Clone)]
     pub struct NodeImagesClient<T> {
@@ -277,18 +297,22 @@ pub mod node_images_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> NodeImagesClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeImagesClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             NodeImagesClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -327,14 +351,22 @@ pub mod node_images_client {
         pub async fn fetch(
             &mut self,
             request: impl tonic::IntoRequest<super::FetchArchiveRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::ArchiveChunk>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ArchiveChunk>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeImages/Fetch");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeImages/Fetch",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeImages", "Fetch"));
@@ -344,13 +376,22 @@ pub mod node_images_client {
         pub async fn report(
             &mut self,
             request: impl tonic::IntoRequest<super::ImageReport>,
-        ) -> std::result::Result<tonic::Response<super::ImageReportResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ImageReportResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeImages/Report");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeImages/Report",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeImages", "Report"));
@@ -366,7 +407,7 @@ pub mod node_images_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeImagesServer.
@@ -375,7 +416,8 @@ pub mod node_images_server {
         /// Server streaming response type for the Fetch method.
         type FetchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ArchiveChunk, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// The archive of a LoadedImage, from a node that has it. Refused unless the image is among the caller's WantedImages.
         async fn fetch(
@@ -386,7 +428,10 @@ pub mod node_images_server {
         async fn report(
             &self,
             request: tonic::Request<super::ImageReport>,
-        ) -> std::result::Result<tonic::Response<super::ImageReportResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ImageReportResponse>,
+            tonic::Status,
+        >;
     }
     /// What agents with the built-in image runtime use. The leader answers.
     #[derive(Debug)]
@@ -410,7 +455,10 @@ pub mod node_images_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -454,7 +502,10 @@ pub mod node_images_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -462,16 +513,24 @@ pub mod node_images_server {
                 "/bosun.node.v1.NodeImages/Fetch" => {
                     #[allow(non_camel_case_types)]
                     struct FetchSvc<T: NodeImages>(pub Arc<T>);
-                    impl<T: NodeImages> tonic::server::ServerStreamingService<super::FetchArchiveRequest> for FetchSvc<T> {
+                    impl<
+                        T: NodeImages,
+                    > tonic::server::ServerStreamingService<super::FetchArchiveRequest>
+                    for FetchSvc<T> {
                         type Response = super::ArchiveChunk;
                         type ResponseStream = T::FetchStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FetchArchiveRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeImages>::fetch(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeImages>::fetch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -500,12 +559,21 @@ pub mod node_images_server {
                 "/bosun.node.v1.NodeImages/Report" => {
                     #[allow(non_camel_case_types)]
                     struct ReportSvc<T: NodeImages>(pub Arc<T>);
-                    impl<T: NodeImages> tonic::server::UnaryService<super::ImageReport> for ReportSvc<T> {
+                    impl<T: NodeImages> tonic::server::UnaryService<super::ImageReport>
+                    for ReportSvc<T> {
                         type Response = super::ImageReportResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ImageReport>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImageReport>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeImages>::report(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeImages>::report(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -531,16 +599,25 @@ pub mod node_images_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -774,8 +851,10 @@ pub struct NetworkPod {
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     #[prost(btree_map = "string, string", tag = "3")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     /// Absent if it uses the network of its node.
     #[prost(fixed32, optional, tag = "4")]
     pub address: ::core::option::Option<u32>,
@@ -830,8 +909,10 @@ pub struct NetworkNamespace {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(btree_map = "string, string", tag = "2")]
-    pub labels:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for NetworkNamespace {
     const NAME: &'static str = "NetworkNamespace";
@@ -1085,9 +1166,13 @@ impl ::prost::Name for Assignments {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Settings {
     #[prost(message, repeated, tag = "1")]
-    pub config_maps: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::core::v1::ConfigMap>,
+    pub config_maps: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::core::v1::ConfigMap,
+    >,
     #[prost(message, repeated, tag = "2")]
-    pub secrets: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::core::v1::Secret>,
+    pub secrets: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::core::v1::Secret,
+    >,
     /// Named, but not there, or not any more.
     #[prost(message, repeated, tag = "3")]
     pub missing: ::prost::alloc::vec::Vec<MissingSettings>,
@@ -1122,7 +1207,9 @@ pub struct ClaimedVolume {
     /// Absent in these cases. If its annotations say that an agent creates the directory, local.path is empty until the servers know that
     /// it has. From then on the agent does not create it again: a node without it is another machine, or has lost its disk.
     #[prost(message, optional, tag = "4")]
-    pub volume: ::core::option::Option<super::super::super::k8s::io::api::core::v1::PersistentVolume>,
+    pub volume: ::core::option::Option<
+        super::super::super::k8s::io::api::core::v1::PersistentVolume,
+    >,
     /// Present while the directory of a clone does not exist. The agent must not create an empty one.
     #[prost(message, optional, tag = "20")]
     pub clone_order: ::core::option::Option<CloneOrder>,
@@ -1226,7 +1313,9 @@ impl ::prost::Name for ReleaseVolumes {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReleaseOrder {
     #[prost(message, optional, tag = "1")]
-    pub volume: ::core::option::Option<super::super::super::k8s::io::api::core::v1::PersistentVolume>,
+    pub volume: ::core::option::Option<
+        super::super::super::k8s::io::api::core::v1::PersistentVolume,
+    >,
     /// Never used again for this volume, so that a late answer cannot release the volume of a later pod.
     #[prost(uint64, tag = "2")]
     pub number: u64,
@@ -1372,8 +1461,9 @@ pub struct OpenLogs {
     pub limit_bytes: ::core::option::Option<i64>,
     /// Only what was written at this time or later.
     #[prost(message, optional, tag = "10")]
-    pub since_time:
-        ::core::option::Option<super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time>,
+    pub since_time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
     /// Exactly this run. Then previous is for agents that do not know this field.
     #[prost(uint32, optional, tag = "11")]
     pub run: ::core::option::Option<u32>,
@@ -1422,7 +1512,9 @@ impl ::prost::Name for HeartbeatRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeUsage {
     #[prost(message, optional, tag = "1")]
-    pub time: ::core::option::Option<super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time>,
+    pub time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
     #[prost(uint64, tag = "2")]
     pub window_ms: u64,
     /// Of the whole machine.
@@ -1445,7 +1537,10 @@ pub struct NodeUsage {
     pub paused_containers: u64,
     /// The disk space that the files of each PersistentVolume take, by its name. Only of directories that the agent has created.
     #[prost(btree_map = "string, uint64", tag = "10")]
-    pub volume_bytes: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
+    pub volume_bytes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 impl ::prost::Name for NodeUsage {
     const NAME: &'static str = "NodeUsage";
@@ -1625,7 +1720,10 @@ pub struct LeaderContactRequest {
     pub round_ms: i64,
     /// The agent's paused pods: by uid, a version of the state that has the pod on this node.
     #[prost(btree_map = "string, uint64", tag = "2")]
-    pub paused_pods: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
+    pub paused_pods: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
     /// Their node; empty without paused_pods.
     #[prost(string, tag = "3")]
     pub node_name: ::prost::alloc::string::String,
@@ -1716,7 +1814,9 @@ pub struct ReportRequest {
     /// What the machine runs short of, or does not: MemoryPressure, DiskPressure, PIDPressure; and whether its
     /// engine answers: ContainerRuntimeUnhealthy. Empty when they are as last told.
     #[prost(message, repeated, tag = "5")]
-    pub conditions: ::prost::alloc::vec::Vec<super::super::super::k8s::io::api::core::v1::NodeCondition>,
+    pub conditions: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::core::v1::NodeCondition,
+    >,
     /// What has become of directories of PersistentVolumes.
     #[prost(message, repeated, tag = "6")]
     pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
@@ -1785,7 +1885,9 @@ pub struct PodReport {
     #[prost(string, tag = "3")]
     pub uid: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
-    pub status: ::core::option::Option<super::super::super::k8s::io::api::core::v1::PodStatus>,
+    pub status: ::core::option::Option<
+        super::super::super::k8s::io::api::core::v1::PodStatus,
+    >,
     /// The agent has stopped every process of the pod.
     #[prost(bool, tag = "5")]
     pub stopped: bool,
@@ -1816,7 +1918,9 @@ pub struct EventReport {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "7")]
-    pub time: ::core::option::Option<super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time>,
+    pub time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
 }
 impl ::prost::Name for EventReport {
     const NAME: &'static str = "EventReport";
@@ -1934,10 +2038,10 @@ pub mod node_agents_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What node agents use. The agent dials; the control plane never does. Any server will do.
     #[derive(Debug, Clone)]
     pub struct NodeAgentsClient<T> {
@@ -1969,18 +2073,22 @@ pub mod node_agents_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> NodeAgentsClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeAgentsClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             NodeAgentsClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2023,9 +2131,15 @@ pub mod node_agents_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/Join");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/Join",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Join"));
@@ -2038,14 +2152,22 @@ pub mod node_agents_client {
         pub async fn lasting_session(
             &mut self,
             request: impl tonic::IntoRequest<super::LastingSessionRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::SessionEvent>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SessionEvent>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/LastingSession");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/LastingSession",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "LastingSession"));
@@ -2063,9 +2185,15 @@ pub mod node_agents_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/Heartbeats");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/Heartbeats",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Heartbeats"));
@@ -2079,9 +2207,15 @@ pub mod node_agents_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/Report");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/Report",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Report"));
@@ -2091,13 +2225,22 @@ pub mod node_agents_client {
         pub async fn send_logs(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::LogRelay>,
-        ) -> std::result::Result<tonic::Response<super::SendLogsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SendLogsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/SendLogs");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/SendLogs",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "SendLogs"));
@@ -2110,15 +2253,23 @@ pub mod node_agents_client {
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::DialogueRelay>,
         ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::super::super::api::v1::DialogueInput>>,
+            tonic::Response<
+                tonic::codec::Streaming<super::super::super::api::v1::DialogueInput>,
+            >,
             tonic::Status,
         > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/Dialogue");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/Dialogue",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Dialogue"));
@@ -2129,13 +2280,22 @@ pub mod node_agents_client {
         pub async fn leader_contact(
             &mut self,
             request: impl tonic::IntoRequest<super::LeaderContactRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaderContactResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::LeaderContactResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.NodeAgents/LeaderContact");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/LeaderContact",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "LeaderContact"));
@@ -2151,7 +2311,7 @@ pub mod node_agents_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeAgentsServer.
@@ -2165,7 +2325,8 @@ pub mod node_agents_server {
         /// Server streaming response type for the LastingSession method.
         type LastingSessionStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SessionEvent, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Receives what the node shall run: the full set first, then increments in sequence; the settings that pods name come before the
         /// pods. A node has one session; a newer one ends the older. The server that is called sends the stream out of its own copy of the
@@ -2174,11 +2335,15 @@ pub mod node_agents_server {
         async fn lasting_session(
             &self,
             request: tonic::Request<super::LastingSessionRequest>,
-        ) -> std::result::Result<tonic::Response<Self::LastingSessionStream>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<Self::LastingSessionStream>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Heartbeats method.
         type HeartbeatsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::HeartbeatResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Says that the agent lives. Never stored; each response extends the agent's lease. The agent sends a heartbeat after the response to
         /// the one before, so a response always belongs to the latest heartbeat. A heartbeat that is refused ends the stream.
@@ -2195,11 +2360,18 @@ pub mod node_agents_server {
         async fn send_logs(
             &self,
             request: tonic::Request<tonic::Streaming<super::LogRelay>>,
-        ) -> std::result::Result<tonic::Response<super::SendLogsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SendLogsResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Dialogue method.
         type DialogueStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::super::super::api::v1::DialogueInput, tonic::Status>,
-            > + std::marker::Send
+                Item = std::result::Result<
+                    super::super::super::api::v1::DialogueInput,
+                    tonic::Status,
+                >,
+            >
+            + std::marker::Send
             + 'static;
         /// Carries a dialogue that the server asked for by SessionEvent.open_dialogue. What comes back is what the client says after
         /// its start. Nothing may be done before the answer begins: until then the client may have given up. When the answer ends,
@@ -2213,7 +2385,10 @@ pub mod node_agents_server {
         async fn leader_contact(
             &self,
             request: tonic::Request<super::LeaderContactRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaderContactResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::LeaderContactResponse>,
+            tonic::Status,
+        >;
     }
     /// What node agents use. The agent dials; the control plane never does. Any server will do.
     #[derive(Debug)]
@@ -2237,7 +2412,10 @@ pub mod node_agents_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -2281,7 +2459,10 @@ pub mod node_agents_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -2289,12 +2470,21 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/Join" => {
                     #[allow(non_camel_case_types)]
                     struct JoinSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::UnaryService<super::JoinRequest> for JoinSvc<T> {
+                    impl<T: NodeAgents> tonic::server::UnaryService<super::JoinRequest>
+                    for JoinSvc<T> {
                         type Response = super::JoinResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::JoinRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JoinRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::join(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::join(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2323,19 +2513,24 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/LastingSession" => {
                     #[allow(non_camel_case_types)]
                     struct LastingSessionSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::ServerStreamingService<super::LastingSessionRequest>
-                        for LastingSessionSvc<T>
-                    {
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::ServerStreamingService<super::LastingSessionRequest>
+                    for LastingSessionSvc<T> {
                         type Response = super::SessionEvent;
                         type ResponseStream = T::LastingSessionStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LastingSessionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeAgents>::lasting_session(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::lasting_session(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2364,16 +2559,26 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/Heartbeats" => {
                     #[allow(non_camel_case_types)]
                     struct HeartbeatsSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::StreamingService<super::HeartbeatRequest> for HeartbeatsSvc<T> {
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::StreamingService<super::HeartbeatRequest>
+                    for HeartbeatsSvc<T> {
                         type Response = super::HeartbeatResponse;
                         type ResponseStream = T::HeartbeatsStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::HeartbeatRequest>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::HeartbeatRequest>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::heartbeats(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::heartbeats(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2402,12 +2607,21 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/Report" => {
                     #[allow(non_camel_case_types)]
                     struct ReportSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::UnaryService<super::ReportRequest> for ReportSvc<T> {
+                    impl<T: NodeAgents> tonic::server::UnaryService<super::ReportRequest>
+                    for ReportSvc<T> {
                         type Response = super::ReportResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::ReportRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::report(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::report(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2436,15 +2650,23 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/SendLogs" => {
                     #[allow(non_camel_case_types)]
                     struct SendLogsSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::ClientStreamingService<super::LogRelay> for SendLogsSvc<T> {
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::ClientStreamingService<super::LogRelay>
+                    for SendLogsSvc<T> {
                         type Response = super::SendLogsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::LogRelay>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::send_logs(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::send_logs(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2473,16 +2695,26 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/Dialogue" => {
                     #[allow(non_camel_case_types)]
                     struct DialogueSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::StreamingService<super::DialogueRelay> for DialogueSvc<T> {
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::StreamingService<super::DialogueRelay>
+                    for DialogueSvc<T> {
                         type Response = super::super::super::api::v1::DialogueInput;
                         type ResponseStream = T::DialogueStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::DialogueRelay>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::DialogueRelay>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::dialogue(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::dialogue(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2511,15 +2743,23 @@ pub mod node_agents_server {
                 "/bosun.node.v1.NodeAgents/LeaderContact" => {
                     #[allow(non_camel_case_types)]
                     struct LeaderContactSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<T: NodeAgents> tonic::server::UnaryService<super::LeaderContactRequest> for LeaderContactSvc<T> {
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::UnaryService<super::LeaderContactRequest>
+                    for LeaderContactSvc<T> {
                         type Response = super::LeaderContactResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LeaderContactRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeAgents>::leader_contact(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeAgents>::leader_contact(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2545,16 +2785,25 @@ pub mod node_agents_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -2584,10 +2833,10 @@ pub mod relayed_heartbeats_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What servers use among themselves for the agents that are connected to them.
     #[derive(Debug, Clone)]
     pub struct RelayedHeartbeatsClient<T> {
@@ -2627,13 +2876,14 @@ pub mod relayed_heartbeats_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             RelayedHeartbeatsClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2672,13 +2922,22 @@ pub mod relayed_heartbeats_client {
         pub async fn record(
             &mut self,
             request: impl tonic::IntoRequest<super::HeartbeatBundle>,
-        ) -> std::result::Result<tonic::Response<super::HeartbeatBundleResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::HeartbeatBundleResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.RelayedHeartbeats/Record");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.RelayedHeartbeats/Record",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.RelayedHeartbeats", "Record"));
@@ -2694,7 +2953,7 @@ pub mod relayed_heartbeats_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RelayedHeartbeatsServer.
@@ -2704,7 +2963,10 @@ pub mod relayed_heartbeats_server {
         async fn record(
             &self,
             request: tonic::Request<super::HeartbeatBundle>,
-        ) -> std::result::Result<tonic::Response<super::HeartbeatBundleResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::HeartbeatBundleResponse>,
+            tonic::Status,
+        >;
     }
     /// What servers use among themselves for the agents that are connected to them.
     #[derive(Debug)]
@@ -2728,7 +2990,10 @@ pub mod relayed_heartbeats_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -2772,7 +3037,10 @@ pub mod relayed_heartbeats_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -2780,12 +3048,23 @@ pub mod relayed_heartbeats_server {
                 "/bosun.node.v1.RelayedHeartbeats/Record" => {
                     #[allow(non_camel_case_types)]
                     struct RecordSvc<T: RelayedHeartbeats>(pub Arc<T>);
-                    impl<T: RelayedHeartbeats> tonic::server::UnaryService<super::HeartbeatBundle> for RecordSvc<T> {
+                    impl<
+                        T: RelayedHeartbeats,
+                    > tonic::server::UnaryService<super::HeartbeatBundle>
+                    for RecordSvc<T> {
                         type Response = super::HeartbeatBundleResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::HeartbeatBundle>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HeartbeatBundle>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as RelayedHeartbeats>::record(&inner, request).await };
+                            let fut = async move {
+                                <T as RelayedHeartbeats>::record(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2811,16 +3090,25 @@ pub mod relayed_heartbeats_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -2850,10 +3138,10 @@ pub mod relayed_requests_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What the leader uses for agents that have their LastingSession with another server.
     #[derive(Debug, Clone)]
     pub struct RelayedRequestsClient<T> {
@@ -2893,13 +3181,14 @@ pub mod relayed_requests_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             RelayedRequestsClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2938,13 +3227,22 @@ pub mod relayed_requests_client {
         pub async fn send(
             &mut self,
             request: impl tonic::IntoRequest<super::RelayedRequest>,
-        ) -> std::result::Result<tonic::Response<super::RelayedRequestResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RelayedRequestResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/bosun.node.v1.RelayedRequests/Send");
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.RelayedRequests/Send",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.RelayedRequests", "Send"));
@@ -2960,7 +3258,7 @@ pub mod relayed_requests_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RelayedRequestsServer.
@@ -2970,7 +3268,10 @@ pub mod relayed_requests_server {
         async fn send(
             &self,
             request: tonic::Request<super::RelayedRequest>,
-        ) -> std::result::Result<tonic::Response<super::RelayedRequestResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RelayedRequestResponse>,
+            tonic::Status,
+        >;
     }
     /// What the leader uses for agents that have their LastingSession with another server.
     #[derive(Debug)]
@@ -2994,7 +3295,10 @@ pub mod relayed_requests_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3038,7 +3342,10 @@ pub mod relayed_requests_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -3046,12 +3353,22 @@ pub mod relayed_requests_server {
                 "/bosun.node.v1.RelayedRequests/Send" => {
                     #[allow(non_camel_case_types)]
                     struct SendSvc<T: RelayedRequests>(pub Arc<T>);
-                    impl<T: RelayedRequests> tonic::server::UnaryService<super::RelayedRequest> for SendSvc<T> {
+                    impl<
+                        T: RelayedRequests,
+                    > tonic::server::UnaryService<super::RelayedRequest> for SendSvc<T> {
                         type Response = super::RelayedRequestResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RelayedRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayedRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as RelayedRequests>::send(&inner, request).await };
+                            let fut = async move {
+                                <T as RelayedRequests>::send(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3077,16 +3394,25 @@ pub mod relayed_requests_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }

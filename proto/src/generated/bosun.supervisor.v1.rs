@@ -1212,8 +1212,10 @@ pub struct PrepareQuery {
     pub mtu: u32,
     /// For the pod's own namespaces, by names with dots. Supervisors from before this field say less than 12 as their abilities.
     #[prost(btree_map = "string, string", tag = "17")]
-    pub sysctls:
-        ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub sysctls: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for PrepareQuery {
     const NAME: &'static str = "PrepareQuery";

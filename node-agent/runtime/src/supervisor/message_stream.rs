@@ -79,7 +79,11 @@ impl MessageStream {
                 more = self.receiver.read() => if !more? {
                     return Ok(None);
                 },
-                written = self.sender.write(), if !self.sender.outgoing.is_empty() => written?,
+                written = self.sender.write(), if !self.sender.outgoing.is_empty() => match written {
+                    // The other side has closed, but its last messages may still be unread.
+                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.sender.outgoing.clear(),
+                    written => written?,
+                },
             }
         }
     }
@@ -181,6 +185,7 @@ fn release_memory(buffer: &mut BytesMut) {
 mod tests {
     use super::*;
     use bosun_proto::supervisor::{LogPiece, Retain};
+    use futures::FutureExt as _;
 
     #[tokio::test]
     async fn messages_cross_in_both_directions_at_once_although_neither_fits_the_pipe() {
@@ -210,6 +215,22 @@ mod tests {
         assert_eq!(from_near, (retain, Retain::default()));
         drop(near);
         assert!(far.get::<Retain>().await.unwrap().is_none());
+    }
+
+    /// An agent missed that its supervisor had stopped as asked, and started another one.
+    #[tokio::test]
+    async fn the_last_message_arrives_although_a_write_has_failed() {
+        let (reader, far) = tokio::io::duplex(64);
+        let (closed_writer, _) = tokio::io::duplex(64);
+        let mut near = MessageStream::new(Box::new(tokio::io::join(reader, closed_writer)));
+        near.put(&Retain::default());
+        assert!(near.get::<Retain>().now_or_never().is_none());
+        let mut far = MessageStream::new(Box::new(far));
+        far.put(&Retain::default());
+        far.flush().await.unwrap();
+        drop(far);
+        assert_eq!(near.get().await.unwrap(), Some(Retain::default()));
+        assert_eq!(near.get::<Retain>().await.unwrap(), None);
     }
 
     #[tokio::test]

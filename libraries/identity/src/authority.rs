@@ -7,7 +7,7 @@ use bosun_host::{KeyDigest, MalformedDigest};
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, SanType,
 };
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 
 use crate::IdentityError;
 use crate::certified_key::{CertifiedKey, certificate_params, new_key, sha256};
@@ -57,6 +57,10 @@ impl Authority {
 
     pub(crate) fn certificate(&self) -> &CertificateDer<'static> {
         self.0.certificate()
+    }
+
+    pub(crate) fn private_key(&self) -> PrivateKeyDer<'static> {
+        self.0.private_key()
     }
 
     /// Makes the key and certificate of the server with this number, which clients reach by `names`: host names and IP

@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::server::ParsedCertificate;
 
 use crate::IdentityError;
+use crate::key_format::read_as_pkcs8;
 
 /// The characters in a line of PEM. Source: RFC 7468.
 const LINE_LENGTH: usize = 64;
@@ -39,13 +40,13 @@ impl CertifiedKey {
         Ok(Self::new(&key, certificate.der()))
     }
 
-    /// Reads what [`CertifiedKey::to_pem`] has written.
+    /// Reads what [`CertifiedKey::to_pem`] has written. The key may also be in the format SEC1.
     pub(crate) fn from_pem(text: &str) -> Result<Self, IdentityError> {
         let malformed = |error: rustls::pki_types::pem::Error| IdentityError::Malformed(error.to_string());
-        let private_key = PrivatePkcs8KeyDer::from_pem_slice(text.as_bytes()).map_err(malformed)?;
+        let private_key = read_as_pkcs8(text.as_bytes())?;
         let certificate = CertificateDer::from_pem_slice(text.as_bytes()).map_err(malformed)?;
         let read = Self {
-            private_key: private_key.secret_pkcs8_der().to_vec(),
+            private_key,
             certificate,
         };
         read.key_pair()?;
@@ -118,7 +119,7 @@ pub(crate) fn certificate_to_pem(certificate: &CertificateDer<'_>) -> String {
     to_pem("CERTIFICATE", certificate)
 }
 
-fn to_pem(label: &str, der: &[u8]) -> String {
+pub(crate) fn to_pem(label: &str, der: &[u8]) -> String {
     let encoded = STANDARD.encode(der);
     let mut text = format!("-----BEGIN {label}-----\n");
     for line in encoded.as_bytes().chunks(LINE_LENGTH) {

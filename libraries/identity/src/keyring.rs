@@ -18,14 +18,14 @@ const MARKER_NAME: &str = "had-keyring";
 /// The secrets that all servers of a cluster share. Anybody who has them controls the cluster.
 #[derive(Clone, Debug)]
 pub struct Keyring {
-    /// Signs the certificates of servers.
+    /// Signs the certificates of servers, and the tokens of ServiceAccounts.
     pub authority: Authority,
     /// Encrypt the log and the snapshots.
     pub data_keys: DataKeys,
     /// Lets nodes into a cluster that has no server yet. The cluster stores them as Invitations when it is formed, and never
     /// reads them again.
     pub invitations: Vec<EarlyInvitation>,
-    /// Signs the tokens of ServiceAccounts.
+    /// Signs tokens while the cluster has a server of 0.4, and verifies those tokens afterwards.
     pub token_key: TokenKey,
 }
 

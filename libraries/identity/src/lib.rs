@@ -4,7 +4,7 @@
 //! - Servers have a certificate that the cluster's authority has signed. The authority's key is in the [`Keyring`], which
 //!   every server has.
 //! - The [`DataKeys`] in the keyring encrypt what servers store, and a [`BackupKey`] encrypts the backups.
-//! - Programs may have a token that the [`TokenKey`] in the keyring has signed.
+//! - Programs may have a token that the [`TokenSigner`] of the keyring has signed.
 //!
 //! Who may do what is decided elsewhere. Certificates are valid from 1970 to 9999 and are checked at a fixed time, so no
 //! clock and no date can lock out a server or a node.
@@ -16,6 +16,7 @@ mod client_key;
 mod data_keys;
 mod handshakes;
 mod invitation_text;
+mod key_format;
 mod keyring;
 mod server_tls;
 mod tls_error;
@@ -24,6 +25,7 @@ mod tls_settings;
 #[cfg(test)]
 mod tls_tests;
 mod token_key;
+mod token_signer;
 mod trusted_certificates;
 mod unverified_tls;
 
@@ -34,11 +36,13 @@ pub use certified_key::sha256;
 pub use client_key::ClientKey;
 pub use data_keys::{DataKey, DataKeys, DecryptionError, StoredText};
 pub use invitation_text::{InvitationText, InvitationTextError, Secret};
+pub use key_format::to_sec1_pem;
 pub use keyring::{EarlyInvitation, Keyring, KeyringError};
 pub use server_tls::ServerTls;
 pub use tls_error::tls_error;
 pub use tls_network::{Fallback, ServerTrust, TlsClient, TlsNetwork};
 pub use token_key::TokenKey;
+pub use token_signer::TokenSigner;
 pub use trusted_certificates::{certificates_in, client_trusting, connect_trusting, default_provider};
 pub use unverified_tls::connect_unverified;
 

@@ -55,8 +55,8 @@ pub fn default_provider() -> CryptoProvider {
 
 /// Accepts a certificate for the right name if a trusted certificate has signed it, or if it is a trusted certificate itself.
 ///
-/// The verifier of rustls refuses the second case if the certificate is marked as a CA, which `openssl req -x509` does by default. It
-/// also cannot be made without any trusted certificate.
+/// The verifier of rustls refuses the second case if the certificate is marked as a CA, which `openssl req -x509` does by default, or
+/// if its issuer is unknown. That verifier also cannot be made without any trusted certificate.
 #[derive(Debug)]
 struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,
@@ -94,10 +94,12 @@ impl ServerCertVerifier for TrustedCertificates {
             now,
             self.algorithms.all,
         );
+        let is_trusted = || self.certificates.iter().any(|trusted| **trusted == **end_entity);
+        // webpki reports these errors only for a certificate that is valid now. A test below makes sure of that.
         match signed {
-            // webpki reports this only for a certificate that is valid now. A test below makes sure of that.
+            Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) if is_trusted() => {}
             Err(error) if is_marked_as_ca(&error) => {
-                if !self.certificates.iter().any(|trusted| **trusted == **end_entity) {
+                if !is_trusted() {
                     return Err(CertificateError::UnknownIssuer.into());
                 }
             }
@@ -173,6 +175,9 @@ mod tests {
                 (Some(&self_signed), "hooks.example", IN_2026, true),
                 (Some(&self_signed), "other.example", IN_2026, false),
                 (Some(&self_signed), "hooks.example", IN_2033, false),
+                (Some(shown), "hooks.example", IN_2026, true),
+                (Some(shown), "other.example", IN_2026, false),
+                (Some(shown), "hooks.example", IN_2033, false),
                 (Some(&other), "hooks.example", IN_2026, false),
                 (None, "hooks.example", IN_2026, false),
             ] {

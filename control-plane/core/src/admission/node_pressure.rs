@@ -13,6 +13,16 @@ use crate::volumes::{csi, holders};
 
 /// The first format of entries whose readers all end a node's shutdown when an agent joins.
 const SHUTDOWN_FORMAT: u32 = 6;
+/// Each condition of pressure, with the reasons of the Events about its start and its end. Source: the kubelet.
+const PRESSURE_EVENTS: [[&str; 3]; 3] = [
+    [
+        "MemoryPressure",
+        "NodeHasInsufficientMemory",
+        "NodeHasSufficientMemory",
+    ],
+    ["DiskPressure", "NodeHasDiskPressure", "NodeHasNoDiskPressure"],
+    ["PIDPressure", "NodeHasInsufficientPID", "NodeHasSufficientPID"],
+];
 
 /// The write that sets the conditions of the Node object, and the taints that keep new pods away; `None` when nothing
 /// changes, or there is no such node.
@@ -35,6 +45,26 @@ pub fn report(snapshot: &Snapshot, node: &str, said: &[NodeCondition], now: Time
     node::note_pressure(&mut noted, said, now);
     // The taints follow from the status, so it is enough to compare that.
     (noted.status != stored.status).then(|| Write::replace(&Object::from(stored.clone()), noted))
+}
+
+/// The Events about pressure that starts or ends with this report.
+pub fn transitions(snapshot: &Snapshot, node: &str, said: &[NodeCondition]) -> Vec<Note> {
+    let note = |reported: &NodeCondition| {
+        let [name, start, end] = PRESSURE_EVENTS
+            .into_iter()
+            .find(|[name, ..]| *name == reported.r#type)?;
+        let stored = snapshot.find::<Node>("", node)?;
+        let was_short = node::condition(stored, name).is_some_and(|condition| condition.status == "True");
+        let is_short = reported.status == "True";
+        (is_short != was_short).then(|| Note {
+            about: stored.key(),
+            uid: stored.metadata().uid.clone(),
+            reason: if is_short { start } else { end }.into(),
+            message: reported.message.clone(),
+            warning: false,
+        })
+    };
+    said.iter().filter_map(note).collect()
 }
 
 /// The writes for an agent's report that it has stopped all pods that a restored state does not know, and released their volumes.

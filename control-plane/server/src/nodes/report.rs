@@ -124,10 +124,14 @@ async fn process_pressure(
 ) -> Result<(), Status> {
     let decide = |snapshot: &Snapshot| {
         let write = node_pressure::report(snapshot, node, said, replica.now());
-        (write.into_iter().collect(), ())
+        let notes = node_pressure::transitions(snapshot, node, said);
+        (write.into_iter().collect(), notes)
     };
     let too_fast = || format!("node {node} changes too fast to update its conditions");
-    apply(replica, check_session, decide, too_fast).await
+    for note in apply(replica, check_session, decide, too_fast).await? {
+        record_note(replica, node, &note, replica.now()).await;
+    }
+    Ok(())
 }
 
 async fn process_volume(

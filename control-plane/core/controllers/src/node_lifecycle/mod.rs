@@ -69,11 +69,22 @@ impl Controller for NodeLifecycleController {
         if tainted == **stored {
             return Plan::default();
         }
-        Plan {
-            writes: vec![Write::replace(&Object::from(stored.clone()), tainted)],
-            ..Plan::default()
+        let mut plan = Plan::default();
+        let uid = &stored.metadata().uid;
+        match (has_cordon_taint(stored), has_cordon_taint(&tainted)) {
+            (false, true) => plan.note(key, uid, "NodeNotSchedulable", "the node is cordoned"),
+            (true, false) => plan.note(key, uid, "NodeSchedulable", "the node is no longer cordoned"),
+            (true, true) | (false, false) => {}
         }
+        plan.writes
+            .push(Write::replace(&Object::from(stored.clone()), tainted));
+        plan
     }
+}
+
+fn has_cordon_taint(node: &Node) -> bool {
+    let mut taints = node::spec(node).taints.iter();
+    taints.any(|taint| taint.key == node::taints::UNSCHEDULABLE)
 }
 
 /// The health that a Node object shows: what a new leader starts with. The object

@@ -1,7 +1,8 @@
 //! What follows from the pressure that a node reports.
 
-use bosun_core::admission::node_pressure::{report, success_during_shutdown};
+use bosun_core::admission::node_pressure::{report, success_during_shutdown, transitions};
 use bosun_core::kinds::node;
+use bosun_proto::Kind;
 use bosun_proto::core_v1::{Node, NodeCondition, PodStatus};
 use bosun_proto::node_loss::SHUTTING_DOWN;
 
@@ -40,6 +41,39 @@ fn pressure_taints_the_node_until_it_is_over() {
     assert_eq!(
         tell(&[says("ContainerRuntimeUnhealthy", "False")]),
         (1, Vec::new())
+    );
+}
+
+#[test]
+fn pressure_has_one_event_at_its_start_and_one_at_its_end() {
+    let mut fixture = Fixture::with_node();
+    for (status, expected) in [
+        ("False", ""),
+        ("True", "NodeHasDiskPressure"),
+        ("True", ""),
+        ("False", "NodeHasNoDiskPressure"),
+    ] {
+        let said = [says("DiskPressure", status), says("Mine", status)];
+        let notes = transitions(&fixture.snapshot(), "n1", &said);
+        let reasons: String = notes.into_iter().map(|note| note.reason).collect();
+        assert_eq!(reasons, expected);
+        let write = report(&fixture.snapshot(), "n1", &said, fixture.now());
+        fixture.must(write.into_iter().collect());
+    }
+}
+
+#[test]
+fn a_cordon_has_one_event_at_its_start_and_one_at_its_end() {
+    let mut fixture = Fixture::with_node();
+    for cordoned in [true, false] {
+        fixture.update::<Node>("n1", |node| {
+            node.spec.get_or_insert_default().unschedulable = cordoned
+        });
+        fixture.settle();
+    }
+    assert_eq!(
+        fixture.reasons(Kind::Node, "n1"),
+        ["NodeNotSchedulable", "NodeSchedulable"]
     );
 }
 

@@ -19,6 +19,10 @@ use crate::state::Write;
 
 /// The annotation by which the old directory of a swap keeps its owner. An agent hears of another claim only when a pod uses that claim.
 const DIRECTORY_OWNER: &str = "bosun.dev/directory-owner";
+/// Marks a bound claim, for programs that read it instead of the phase.
+const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
+/// Marks a claim or volume whose author has not named the other one.
+const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 
 /// The writes that give a claim a volume which exists.
 pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, now: Time) -> [Write; 2] {
@@ -30,7 +34,9 @@ pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, 
 pub(super) fn take(volume: &Arc<PersistentVolume>, claim: &PersistentVolumeClaim, now: Time) -> Write {
     let mut taken = volume.as_ref().clone();
     if persistent_volume::spec(volume).claim_ref.is_none() {
-        taken.metadata_mut().annotations.remove(DIRECTORY_OWNER);
+        let annotations = &mut taken.metadata_mut().annotations;
+        annotations.remove(DIRECTORY_OWNER);
+        annotations.insert(BOUND_BY_CONTROLLER.into(), "yes".into());
     }
     taken.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
     set_phase(&mut taken, persistent_volume::phase::BOUND, now);
@@ -40,6 +46,11 @@ pub(super) fn take(volume: &Arc<PersistentVolume>, claim: &PersistentVolumeClaim
 /// The claim with this volume.
 pub fn with_volume(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> PersistentVolumeClaim {
     let mut bound = claim.clone();
+    let annotations = &mut bound.metadata_mut().annotations;
+    annotations.insert(BIND_COMPLETED.into(), "yes".into());
+    if persistent_volume_claim::spec(claim).volume_name.is_empty() {
+        annotations.insert(BOUND_BY_CONTROLLER.into(), "yes".into());
+    }
     let offered = persistent_volume::spec(volume);
     let spec = bound.spec.get_or_insert_default();
     spec.volume_name.clone_from(&volume.metadata().name);

@@ -20,6 +20,10 @@ struct Rights {
 /// The fields that a deletion changes.
 const ENDING: &[&str] = &["metadata.deletion", "metadata.finalizers", "metadata.generation"];
 const OWNERS: &[&str] = &["metadata.ownerReferences"];
+const BINDING: &[&str] = &[
+    "metadata.annotations.pv.kubernetes.io/bind-completed",
+    "metadata.annotations.pv.kubernetes.io/bound-by-controller",
+];
 const HOLDERS: &[&str] = &["metadata.annotations.bosun.dev/holders"];
 
 const RIGHTS: &[Rights] = &[
@@ -298,6 +302,7 @@ const RIGHTS: &[Rights] = &[
         creates: &[],
         removes: Some(&[Kind::PersistentVolume, Kind::PersistentVolumeClaim]),
         changes: &[
+            (None, BINDING),
             (
                 Some(Kind::PersistentVolume),
                 &["status", "spec.claimRef", "spec.capacity"],
@@ -328,6 +333,7 @@ const RIGHTS: &[Rights] = &[
         creates: &[Kind::PersistentVolumeClaim],
         removes: Some(&[Kind::PersistentVolumeClaim, Kind::Pod]),
         changes: &[
+            (None, BINDING),
             (
                 Some(Kind::PersistentVolume),
                 &[
@@ -351,6 +357,7 @@ const RIGHTS: &[Rights] = &[
         creates: &[Kind::PersistentVolume],
         removes: Some(&[]),
         changes: &[
+            (None, BINDING),
             // Conditions, the nomination, and the failure of pods whose node refuses them.
             (Some(Kind::Pod), &["status"]),
             // Pods that are preempted.

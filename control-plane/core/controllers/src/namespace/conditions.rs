@@ -58,6 +58,16 @@ pub(super) fn update(snapshot: &Snapshot, namespace: &mut Namespace, name: &str,
         ["True", "SomeFinalizersRemain", &waits]
     };
     set(namespace, "NamespaceFinalizersRemaining", finalizers, now);
+    // Discovery cannot fail here, but Kubernetes always lists these types.
+    for (name, reason) in [
+        ("NamespaceDeletionDiscoveryFailure", "ResourcesDiscovered"),
+        (
+            "NamespaceDeletionGroupVersionParsingFailure",
+            "ParsedGroupVersions",
+        ),
+    ] {
+        set(namespace, name, ["False", reason, "all kinds are known"], now);
+    }
 }
 
 fn set(namespace: &mut Namespace, name: &str, [status, reason, message]: [&str; 3], now: Time) {

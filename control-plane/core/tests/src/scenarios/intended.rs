@@ -8,13 +8,6 @@ type Table = &'static [(&'static str, &'static [&'static str])];
 /// Other notes and Events about the same outcome. A scenario with only such differences counts as agreeing.
 pub(super) const BOOKKEEPING: Table = &[
     (
-        "Kubernetes binds a claim and its volume in several writes, and notes how far it is. Bosun binds them in one transaction.",
-        &[
-            "| annotation pv.kubernetes.io/bind-completed: * / -",
-            "| annotation pv.kubernetes.io/bound-by-controller: * / -",
-        ],
-    ),
-    (
         "Kubernetes has deprecated the generation of a DaemonSet's template. Bosun goes by the hash alone.",
         &[
             "| annotation deprecated.daemonset.template.generation: * / -",
@@ -24,13 +17,6 @@ pub(super) const BOOKKEEPING: Table = &[
     (
         "Released versions have this label on the revisions of a StatefulSet, so it stays beside that of Kubernetes.",
         &["statefulset_*| ControllerRevision *| label controller-revision-hash: - /"],
-    ),
-    (
-        "Discovery cannot fail in Bosun.",
-        &[
-            "| condition NamespaceDeletionDiscoveryFailure: * / -",
-            "| condition NamespaceDeletionGroupVersionParsingFailure: * / -",
-        ],
     ),
     (
         "A change of the owner of a StatefulSet's claims needs no attention.",

@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use bosun_client::logins::{self, FILE_NAME, SERVERS};
 pub(crate) use bosun_client::logins::{Login, with_tls};
 use bosun_host::{Disk, Host};
-use bosun_identity::{AuthorityDigest, COMMON_SERVER_NAME, ClientKey};
+use bosun_identity::{AuthorityDigest, COMMON_SERVER_NAME, ClientKey, to_sec1_pem};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -142,9 +142,21 @@ impl Contexts {
     }
 
     /// A file for other clients that has this context alone, with its key.
+    ///
+    /// The key is in the format SEC1, because the Java client fabric8 reads PKCS #8 as RSA. Logins stay in PKCS #8, the only format
+    /// that `bosun-client` of 0.4 reads.
     pub(crate) fn kubeconfig(&self, name: &str) -> Result<Value> {
         let (context, cluster, user) = self.parts(name)?;
-        Ok(config(name, &[cluster], &[context], &[user]))
+        let mut user = user.clone();
+        if let Some(Value::String(key)) = user.pointer_mut("/user/client-key-data")
+            && let Some(sec1) = BASE64_STANDARD
+                .decode(key.as_str())
+                .ok()
+                .and_then(|pem| to_sec1_pem(&pem))
+        {
+            *key = BASE64_STANDARD.encode(sec1);
+        }
+        Ok(config(name, &[cluster], &[context], &[&user]))
     }
 
     /// Adds a context, or replaces the one of that name, and makes it the current one.
@@ -330,6 +342,14 @@ mod tests {
         assert!(error.contains("context \"b\""), "{error}");
 
         let alone = contexts.kubeconfig("b").unwrap();
+        for (file, label) in [(&contexts.file, "BEGIN PRIVATE"), (&alone, "BEGIN EC PRIVATE")] {
+            let pem = BASE64_STANDARD.decode(file["users"][0]["user"]["client-key-data"].as_str().unwrap());
+            assert!(String::from_utf8(pem.unwrap()).unwrap().contains(label));
+            assert_eq!(
+                logins::login(&host, &path, file, "b").unwrap().key,
+                Some(key.digest())
+            );
+        }
         assert_eq!(alone["current-context"], "b");
         assert_eq!(alone["clusters"][0]["cluster"]["server"], "https://10.0.0.1:7600");
         assert_eq!(

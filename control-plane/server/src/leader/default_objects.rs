@@ -28,6 +28,7 @@ pub(super) async fn run(replica: &Replica, host: &Host, authority_certificate: O
         loop {
             snapshots.mark_unchanged();
             let mut is_done = are_stored(replica, host, default_account::writes).await;
+            is_done &= are_stored(replica, host, rbac::extension_authentication).await;
             if let Some(certificate) = authority_certificate {
                 is_done &= are_stored(replica, host, |snapshot| root_ca::writes(snapshot, certificate)).await;
             }

@@ -8,16 +8,16 @@ use bosun_proto::meta_v1::{LabelSelector, ObjectMeta};
 use bosun_proto::rbac_v1::{AggregationRule, ClusterRole, ClusterRoleBinding, PolicyRule, RoleRef, Subject};
 use bosun_proto::{Object, Resource};
 
-use super::AUTHENTICATED;
 use super::rule::{covers, is_path, parts};
+use super::{AUTHENTICATED, add_on_roles};
 use crate::kinds::bindings::GROUP;
 use crate::state::{Snapshot, Write};
 
 /// The annotation that keeps a default role as it is, if its value is `false`. Source: Kubernetes.
 const AUTO_UPDATE: &str = "rbac.authorization.kubernetes.io/autoupdate";
 
-const CREATE: &[&str] = &["create"];
-const READ: &[&str] = &["get", "list", "watch"];
+pub(super) const CREATE: &[&str] = &["create"];
+pub(super) const READ: &[&str] = &["get", "list", "watch"];
 const WRITE: &[&str] = &["create", "delete", "deletecollection", "patch", "update"];
 const READ_AND_WRITE: &[&str] = &[
     "create",
@@ -31,7 +31,7 @@ const READ_AND_WRITE: &[&str] = &[
 ];
 
 /// A rule for resources: verbs, API group, and resources.
-type Row = (&'static [&'static str], &'static str, &'static str);
+pub(super) type Row = (&'static [&'static str], &'static str, &'static str);
 
 /// What `view` allows: to read what is in a namespace, except for Secrets, roles and bindings.
 /// Unlike in Kubernetes, somebody who may view all namespaces
@@ -109,7 +109,7 @@ const BASIC_USER: &[Row] = &[
 ];
 
 /// What programs need that let others in by their tokens. Charts bind it to their ServiceAccounts.
-const AUTH_DELEGATOR: &[Row] = &[
+pub(super) const AUTH_DELEGATOR: &[Row] = &[
     (CREATE, "authentication.k8s.io", "tokenreviews"),
     (CREATE, "authorization.k8s.io", "subjectaccessreviews"),
 ];
@@ -125,6 +125,7 @@ const DISCOVERY_CALLS: &str = "/bosun.api.v1.Cluster/Describe /bosun.api.v1.Clus
 
 /// The paths that monitoring programs read. The metrics name the objects of all namespaces.
 const MONITORING: &str = "/healthz /livez /metrics /readyz";
+const SINGLE_HEALTH_CHECKS: &str = "/healthz/* /livez/* /readyz/*";
 /// The call by which everybody whom the cluster knows may let their own browsers in.
 const CREATE_PAGE_LINK: &str = "/bosun.api.v1.Invitations/CreatePageLink";
 
@@ -149,12 +150,14 @@ pub fn bootstrap(snapshot: &Snapshot) -> Vec<Write> {
         let completed = completed(stored, &role)?;
         Some(Write::replace(&Object::from(stored.clone()), completed))
     });
-    let bindings = ["system:basic-user", "system:discovery"].map(binding_for_everybody);
+    let bindings =
+        ["system:basic-user", "system:discovery"].map(|role| binding_for_group(role, AUTHENTICATED));
     let missing = bindings
         .into_iter()
         .filter(|binding| snapshot.get(&binding.key()).is_none());
     roles
         .chain(missing.map(|binding| Write::Create(binding.into())))
+        .chain(add_on_roles::cluster_writes(snapshot))
         .collect()
 }
 
@@ -218,11 +221,17 @@ fn cluster_roles() -> Vec<ClusterRole> {
                 path_rule(&["post"], DISCOVERY_CALLS),
             ],
         ),
-        cluster_role("system:monitoring", vec![path_rule(&["get"], MONITORING)]),
+        cluster_role(
+            "system:monitoring",
+            vec![
+                path_rule(&["get"], MONITORING),
+                path_rule(&["get"], SINGLE_HEALTH_CHECKS),
+            ],
+        ),
     ]
 }
 
-fn cluster_role(name: &str, rules: Vec<PolicyRule>) -> ClusterRole {
+pub(super) fn cluster_role(name: &str, rules: Vec<PolicyRule>) -> ClusterRole {
     ClusterRole {
         metadata: Some(default_metadata(name)),
         rules,
@@ -248,14 +257,14 @@ fn aggregating(name: &str, rules: &[&[Row]], included_in: &str) -> ClusterRole {
     role
 }
 
-/// The binding that gives a role to everybody whom the cluster knows. It has the name of the role.
-fn binding_for_everybody(role: &str) -> ClusterRoleBinding {
+/// The binding that gives a role to a group. It has the name of the role.
+pub(super) fn binding_for_group(role: &str, group: &str) -> ClusterRoleBinding {
     ClusterRoleBinding {
         metadata: Some(default_metadata(role)),
         subjects: vec![Subject {
             kind: "Group".to_owned(),
             api_group: GROUP.to_owned(),
-            name: AUTHENTICATED.to_owned(),
+            name: group.to_owned(),
             namespace: String::new(),
         }],
         role_ref: Some(RoleRef {
@@ -267,7 +276,7 @@ fn binding_for_everybody(role: &str) -> ClusterRoleBinding {
 }
 
 /// Name, label and annotation. Source: Kubernetes.
-fn default_metadata(name: &str) -> ObjectMeta {
+pub(super) fn default_metadata(name: &str) -> ObjectMeta {
     let label = ("kubernetes.io/bootstrapping", "rbac-defaults");
     ObjectMeta {
         name: name.to_owned(),
@@ -277,13 +286,13 @@ fn default_metadata(name: &str) -> ObjectMeta {
     }
 }
 
-fn resource_rules(lists: &[&[Row]]) -> Vec<PolicyRule> {
+pub(super) fn resource_rules(lists: &[&[Row]]) -> Vec<PolicyRule> {
     let rows = lists.iter().copied().flatten();
     rows.map(|(verbs, group, resources)| rule(verbs, group, resources))
         .collect()
 }
 
-fn rule(verbs: &[&str], group: &str, resources: &str) -> PolicyRule {
+pub(super) fn rule(verbs: &[&str], group: &str, resources: &str) -> PolicyRule {
     PolicyRule {
         verbs: owned(verbs.iter().copied()),
         api_groups: vec![group.to_owned()],
@@ -292,7 +301,7 @@ fn rule(verbs: &[&str], group: &str, resources: &str) -> PolicyRule {
     }
 }
 
-fn path_rule(verbs: &[&str], paths: &str) -> PolicyRule {
+pub(super) fn path_rule(verbs: &[&str], paths: &str) -> PolicyRule {
     PolicyRule {
         verbs: owned(verbs.iter().copied()),
         non_resource_urls: owned(paths.split(' ')),

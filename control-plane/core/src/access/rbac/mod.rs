@@ -3,6 +3,7 @@
 //!
 //! The callers know who asks, and name what a request wants to do as Kubernetes does.
 
+mod add_on_roles;
 mod authorizer;
 mod default_roles;
 mod denial;
@@ -17,6 +18,7 @@ use std::fmt;
 use bosun_proto::rbac_v1::PolicyRule;
 use bosun_proto::{Key, Kind};
 
+pub use add_on_roles::extension_authentication;
 pub use authorizer::{decide, rules_of};
 pub use default_roles::default_role_warning;
 pub use default_roles::{bootstrap, is_discovery_call};

@@ -1,7 +1,10 @@
 //! What each default role allows, and that users may change them.
 
-use bosun_core::access::rbac::{bootstrap, check_grant, default_role_warning, require};
+use bosun_core::access::rbac::{
+    Subject, bootstrap, check_grant, default_role_warning, extension_authentication, require,
+};
 use bosun_core::state::{Snapshot, Write};
+use bosun_proto::core_v1::ConfigMap;
 use bosun_proto::rbac_v1::{ClusterRole, RoleBinding};
 use bosun_proto::{Kind, Resource};
 
@@ -20,12 +23,7 @@ pub(super) fn fixture() -> Fixture {
 /// The same, but these bindings give the roles other than `cluster-admin`.
 fn fixture_with(binding: &str) -> Fixture {
     let mut fixture = Fixture::default();
-    for write in bootstrap(&fixture.snapshot()) {
-        let Write::Create(object) = write else {
-            panic!("nothing is there yet: {write:?}")
-        };
-        fixture.create(object);
-    }
+    create_all(&mut fixture, bootstrap);
     for role in ["cluster-admin", "admin", "edit", "view"] {
         let kind = if role == "cluster-admin" {
             "ClusterRoleBinding"
@@ -43,6 +41,15 @@ subjects: [{{kind: User, name: {role}}}]
         ));
     }
     fixture
+}
+
+fn create_all(fixture: &mut Fixture, writes: fn(&Snapshot) -> Vec<Write>) {
+    for write in writes(&fixture.snapshot()) {
+        let Write::Create(object) = write else {
+            panic!("a stored object changes: {write:?}")
+        };
+        fixture.create(object);
+    }
 }
 
 /// What somebody may do with a resource, as the table says it.
@@ -218,4 +225,63 @@ rules: [{{apiGroups: [example.com], resources: [pools], verbs: [{verb}]}}]
             expected
         );
     }
+}
+
+#[test]
+fn every_account_finds_the_issuer_unless_a_user_has_made_that_role() {
+    let account = Subject::of_service_account("default", "a");
+    let is_allowed =
+        |fixture: &Fixture, text: &str| require(&fixture.snapshot(), &account, &request(text)).is_ok();
+    assert!(is_allowed(&fixture(), "get /openid/v1/jwks"));
+
+    let mut upgraded = Fixture::default();
+    upgraded.apply(
+        "
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: 'system:service-account-issuer-discovery'}
+rules: [{apiGroups: [''], resources: [secrets], verbs: [get]}]
+",
+    );
+    create_all(&mut upgraded, bootstrap);
+    assert!(!is_allowed(&upgraded, "get secrets default/a"));
+}
+
+#[test]
+fn add_ons_may_read_one_config_map_which_names_no_authority_and_waits_for_quota() {
+    const NAME: &str = "extension-apiserver-authentication";
+    let quota = |count: u32| {
+        format!(
+            "{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q, namespace: kube-system}}, spec: {{hard: {{configmaps: {count}}}}}}}"
+        )
+    };
+    let mut fixture = Fixture::default();
+    fixture.apply(
+        "
+{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: kueue, namespace: kube-system}
+roleRef: {kind: Role, name: extension-apiserver-authentication-reader}
+subjects: [{kind: User, name: kueue}]
+",
+    );
+    fixture.apply(&quota(0));
+    create_all(&mut fixture, extension_authentication);
+    for (name, expected) in [(NAME, true), ("other", false)] {
+        let request = format!("watch configmaps kube-system/{name}");
+        assert_eq!(may(&fixture.snapshot(), "kueue", &request), expected);
+    }
+    fixture.apply(&quota(9));
+    create_all(&mut fixture, extension_authentication);
+    let snapshot = fixture.snapshot();
+    assert!(
+        snapshot
+            .find::<ConfigMap>("kube-system", NAME)
+            .unwrap()
+            .data
+            .is_empty()
+    );
+    assert_eq!(extension_authentication(&snapshot), []);
 }

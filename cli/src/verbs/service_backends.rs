@@ -36,6 +36,10 @@ pub(super) async fn lines(client: &Client, service: &Service) -> Result<Vec<Stri
         }
         (slices, pods) => (slices?, pods?),
     };
+    let name = (metadata.namespace.as_str(), metadata.name.as_str());
+    if name == service::DNS_SERVICE && service::selector(service).is_none() && slices.is_empty() {
+        return Ok(vec!["Backends:  the name server of the client's node".into()]);
+    }
     let mut lines = table(&slices);
     let problems = match service::selector(service) {
         Some(_) => problems(service, &pods),

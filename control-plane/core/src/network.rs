@@ -1,4 +1,4 @@
-//! The address ranges of a cluster, the Service that leads to its API, and the choice of a free address or port.
+//! The address ranges of a cluster, the Services of its API and name server, and the choice of a free address or port.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::{Range, RangeInclusive};
@@ -10,8 +10,9 @@ use bosun_proto::network::{
     API_SERVICE, Ipv4Net, NODE_PREFIX_LENGTH, POD_CIDR_ANNOTATION, Ranges, SERVICE_CIDR_ANNOTATION,
     SETTINGS_NAMESPACE, overlap,
 };
-use bosun_proto::{Key, Kind, Object};
+use bosun_proto::{Key, Kind, Object, Resource};
 
+use crate::kinds::service::{DNS_SERVICE, DNS_SERVICE_FORMAT};
 use crate::state::{Snapshot, Write};
 use crate::{kinds, stamp};
 
@@ -91,8 +92,8 @@ impl RangeSettings {
     }
 }
 
-/// The writes that record the ranges, and keep the Service of the API, with these servers as its Endpoints. [`stamp::Stamp`] has to
-/// complete the new objects.
+/// The writes that record the ranges, and keep the Services of the name server and of the API, whose Endpoints are these servers.
+/// [`stamp::Stamp`] has to complete the new objects.
 pub fn writes(snapshot: &Snapshot, ranges: Ranges, servers: &[SocketAddrV4]) -> Vec<Write> {
     let Some(stored) = snapshot.get(&Key::new(Kind::Namespace, "", SETTINGS_NAMESPACE)) else {
         return Vec::new();
@@ -144,7 +145,41 @@ pub fn writes(snapshot: &Snapshot, ranges: Ranges, servers: &[SocketAddrV4]) -> 
         }
         .into(),
     ));
+    writes.extend(dns_service(snapshot, ranges));
     writes
+}
+
+/// Creates the Service of the name server, or restores everything but its metadata. A user's Service of that name stays.
+fn dns_service(snapshot: &Snapshot, ranges: Ranges) -> Option<Write> {
+    if snapshot.entry_format() < DNS_SERVICE_FORMAT {
+        return None;
+    }
+    let port = |name: &str, protocol: &str| ServicePort {
+        name: name.into(),
+        protocol: protocol.into(),
+        port: 53,
+        ..ServicePort::default()
+    };
+    let mut wanted = Object::from(Service {
+        spec: Some(ServiceSpec {
+            cluster_ip: ranges.dns_address().to_string(),
+            ports: vec![port("dns", "UDP"), port("dns-tcp", "TCP")],
+            ..ServiceSpec::default()
+        }),
+        ..Service::default()
+    });
+    kinds::fill_defaults(&mut wanted);
+    let metadata = wanted.metadata_mut();
+    metadata.namespace = DNS_SERVICE.0.into();
+    metadata.name = DNS_SERVICE.1.into();
+    metadata.labels = [("k8s-app".into(), DNS_SERVICE.1.into())].into();
+    let write = match snapshot.get(&wanted.key()) {
+        None => Write::Create(wanted),
+        Some(stored) if snapshot.is_name_server(Service::from_object(stored)?) => restore(stored, wanted)?,
+        Some(_) => return None,
+    };
+    // A full quota would also fail the writes for the API's Service.
+    snapshot.exceeded_quota([&write]).is_none().then_some(write)
 }
 
 /// Creates the object under the name of the API's Service, or restores everything but its metadata.
@@ -161,6 +196,10 @@ fn api_object(snapshot: &Snapshot, mut wanted: Object) -> Option<Write> {
     let Some(stored) = snapshot.get(&wanted.key()) else {
         return Some(Write::Create(wanted));
     };
+    restore(stored, wanted)
+}
+
+fn restore(stored: &Object, mut wanted: Object) -> Option<Write> {
     wanted.metadata_mut().clone_from(stored.metadata());
     wanted.metadata_mut().generation += 1;
     (!wanted.spec_equal(stored)).then(|| Write::replace(stored, wanted))

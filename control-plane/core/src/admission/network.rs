@@ -21,6 +21,15 @@ pub(super) fn allocate(snapshot: &Snapshot, object: &mut Object) -> Result<(), R
         return Ok(());
     };
     let (key, is_api) = (service.key(), service::is_api(service));
+    let is_name_server = snapshot.is_name_server(service);
+    if is_name_server && service::selector(service).is_some() {
+        let message = "the address of this Service always leads to the cluster's name server: for your own pods, use another name, or \
+                       `kubectl replace --force` without clusterIP";
+        return Err(Refusal::Invalid(
+            key,
+            vec![FieldError::forbidden("spec.selector", message)],
+        ));
+    }
     let mut free = FreeNumbers::new(&service.metadata().uid, snapshot.version());
     let spec = service.spec.get_or_insert_default();
     if spec.r#type == service::EXTERNAL_NAME || spec.cluster_ip == service::HEADLESS {
@@ -35,7 +44,9 @@ pub(super) fn allocate(snapshot: &Snapshot, object: &mut Object) -> Result<(), R
     let problem = |address: Ipv4Addr| {
         if !usable.contains(&address.to_bits()) {
             Some("is not a usable address")
-        } else if address == ranges.dns_address() || (address == ranges.api_address() && !is_api) {
+        } else if (address == ranges.dns_address() && !is_name_server)
+            || (address == ranges.api_address() && !is_api)
+        {
             Some("is reserved")
         } else {
             snapshot
@@ -56,7 +67,7 @@ pub(super) fn allocate(snapshot: &Snapshot, object: &mut Object) -> Result<(), R
         spec.cluster_ips = vec![spec.cluster_ip.clone()];
     } else if let Some(problem) = spec.cluster_ip.parse().ok().and_then(problem) {
         return Err(invalid(format!(
-            "{} {problem} in the range for Services, {range}: leave it out for a free address",
+            "{}: provided IP {problem} in the range for Services, {range}: leave it out for a free address",
             spec.cluster_ip
         )));
     }
@@ -98,7 +109,7 @@ fn allocate_node_ports(
         } else if let Some(holder) = holder(asked) {
             let holder = crate::network::holder_name(holder, key);
             Err(format!(
-                "port {asked} is already allocated to {holder}: leave it out for a free port"
+                "{asked}: provided port is already allocated to {holder}: leave it out for a free port"
             ))
         } else {
             Ok(asked)

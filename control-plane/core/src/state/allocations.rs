@@ -124,11 +124,21 @@ impl Snapshot {
         Ranges::of(self.find::<Namespace>("", SETTINGS_NAMESPACE)?)
     }
 
-    /// An object that has an address in a recorded range which `wanted` would replace. The Service of the API does not count.
+    /// Whether this is the cluster's own Service for the name server.
+    pub fn is_name_server(&self, service: &Service) -> bool {
+        self.entry_format() >= service::DNS_SERVICE_FORMAT
+            && self
+                .ranges()
+                .is_some_and(|ranges| service::is_name_server(service, ranges))
+    }
+
+    /// An object that has an address in a recorded range which `wanted` would replace. The cluster's own Services do not count.
     pub(crate) fn user_of_replaced_range(&self, wanted: Ranges) -> Option<Key> {
         let recorded = self.ranges()?;
         let has_address = |found: &Service| {
-            !service::is_api(found) && service::spec(found).cluster_ip.parse::<Ipv4Addr>().is_ok()
+            !service::is_api(found)
+                && !self.is_name_server(found)
+                && service::spec(found).cluster_ip.parse::<Ipv4Addr>().is_ok()
         };
         if wanted.services != recorded.services
             && let Some(found) = self.all::<Service>(None).find(|found| has_address(found))

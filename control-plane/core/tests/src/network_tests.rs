@@ -7,7 +7,7 @@ use bosun_core::network::{RangeSettings, writes};
 use bosun_core::node_health::NodeHealth;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Outcome, Reason};
-use bosun_proto::core_v1::{Node, NodeCondition, Pod};
+use bosun_proto::core_v1::{Node, NodeCondition, Pod, Service};
 use bosun_proto::discovery_v1::Endpoint;
 use bosun_proto::network::{NETWORK_CONDITION, Ranges, TUNNEL_KEY_ANNOTATION, gateway, offered_pod_cidr};
 use bosun_proto::{Key, Kind, Resource};
@@ -331,5 +331,63 @@ fn the_ports_of_a_load_balancer_count_as_node_ports_in_that_range_from_entry_for
             .snapshot()
             .quota_used(&Key::new(Kind::ResourceQuota, "default", "q"));
         assert_eq!(counted["services.nodeports"].to_string(), used);
+    }
+}
+
+/// Does the leader's work, and returns the address of kube-dns.
+fn kube_dns(fixture: &mut Fixture, services: &str) -> Option<String> {
+    let snapshot = fixture.snapshot();
+    let ranges = settings("", services).for_cluster(&snapshot).unwrap();
+    let mut plan = Plan {
+        writes: writes(&snapshot, ranges, &[]),
+        ..Plan::default()
+    };
+    fixture.stamp(|stamp| stamp.complete_plan(&mut plan, &snapshot));
+    fixture.execute(plan.writes).unwrap();
+    let snapshot = fixture.snapshot();
+    let service = snapshot.find::<Service>("kube-system", "kube-dns")?;
+    Some(service.spec.as_ref()?.cluster_ip.clone())
+}
+
+const KUBE_DNS: &str = "kube-dns, namespace: kube-system";
+
+#[test]
+fn kube_dns_follows_the_range_and_takes_no_selector() {
+    let mut fixture = Fixture::default();
+    fixture.record_ranges(Ranges::DEFAULT);
+    assert_eq!(kube_dns(&mut fixture, "").unwrap(), "10.96.0.10");
+    assert_eq!(kube_dns(&mut fixture, "10.2.0.0/16").unwrap(), "10.2.0.10");
+    let own = service(KUBE_DNS, "ports: [{port: 53}]");
+    assert!(fixture.try_apply(&own).unwrap_err().contains("spec.selector"));
+    fixture.apply(&own.replace("selector: {app: web}, ", ""));
+}
+
+#[test]
+fn kube_dns_gives_way_to_a_users_service_and_to_a_quota() {
+    let own = service(KUBE_DNS, "clusterIP: 10.96.0.53, ports: [{port: 53}]");
+    let quota = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q, namespace: kube-system}, spec: {hard: {services: 0}}}";
+    for (object, expected) in [(own.as_str(), Some("10.96.0.53")), (quota, None)] {
+        let mut fixture = Fixture::default();
+        fixture.record_ranges(Ranges::DEFAULT);
+        fixture.apply(object);
+        assert_eq!(kube_dns(&mut fixture, "").as_deref(), expected);
+    }
+}
+
+#[test]
+fn kube_dns_waits_for_the_upgrade_of_all_servers() {
+    let mut fixture = Fixture::default();
+    fixture.record_ranges(Ranges::DEFAULT);
+    let mut machine = Machine::new(fixture.snapshot());
+    for (format, expected) in [(7, false), (8, true)] {
+        let commands = Vec::new();
+        machine
+            .apply(bosun_proto::log::Entry { commands, format })
+            .unwrap();
+        let writes = writes(&machine.snapshot(), Ranges::DEFAULT, &[]);
+        assert_eq!(
+            writes.iter().any(|write| &*write.key().name == "kube-dns"),
+            expected
+        );
     }
 }

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bosun_core::kinds::service::DNS_SERVICE;
 use bosun_core::state::{Change, Snapshot};
-use bosun_proto::core_v1::{Namespace, Node};
+use bosun_proto::core_v1::{Namespace, Node, Service};
 use bosun_proto::network::{
     API_SERVICE, CHECK_ANNOTATION, POD_ADDRESSES, Ranges, SETTINGS_KEY, SETTINGS_NAMESPACE, record_key,
 };
@@ -143,10 +144,14 @@ impl NetworkFeed {
 
     fn settings(&self, snapshot: &Snapshot) -> Option<NetworkSettings> {
         let api_service = snapshot.get(&Key::new(Kind::Service, API_SERVICE.0, API_SERVICE.1));
+        let has_dns_service = snapshot
+            .find::<Service>(DNS_SERVICE.0, DNS_SERVICE.1)
+            .is_some_and(|service| snapshot.is_name_server(service));
+        let built_in = usize::from(api_service.is_some()) + usize::from(has_dns_service);
         let users =
             snapshot.count(Kind::Service) + snapshot.count(Kind::NetworkPolicy) + self.engine_nodes.len();
         let namespace = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE)?;
-        let ranges = Ranges::of(namespace).filter(|_| users > usize::from(api_service.is_some()))?;
+        let ranges = Ranges::of(namespace).filter(|_| users > built_in)?;
         Some(NetworkSettings {
             pod_cidr: ranges.pods.to_string(),
             service_cidr: ranges.services.to_string(),

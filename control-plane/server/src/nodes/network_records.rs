@@ -23,6 +23,8 @@ use bosun_proto::{Key, Object, Resource};
 pub(super) fn record_of(snapshot: &Snapshot, key: &Key) -> Option<Value> {
     match snapshot.get(key)? {
         Object::Node(node) => peer(node).map(Value::Peer),
+        // Each node answers for this name itself, because the name server has another address in a private network.
+        Object::Service(stored) if snapshot.is_name_server(stored) => None,
         Object::Service(stored) => service(snapshot, stored).map(Value::Service),
         Object::Pod(pod) => Some(Value::Pod(NetworkPod::new(
             pod,

@@ -370,6 +370,11 @@ async fn agents_hear_about_the_network_only_while_it_is_used_and_only_what_they_
     for (object, expected) in [
         (object("v1", "Service", "kubernetes", ""), "asleep"),
         (
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "kube-dns", "namespace": "kube-system"},
+                "spec": {"clusterIP": "10.96.0.10"}}),
+            "asleep",
+        ),
+        (
             object("v1", "Service", "web", ""),
             "+services/default/kubernetes +services/default/web +settings",
         ),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{LoadBalancerIngress, Pod, Service, ServicePort, ServiceSpec};
-use bosun_proto::network::API_SERVICE;
+use bosun_proto::network::{API_SERVICE, Ranges};
 use bosun_proto::{Resource, Time};
 
 use super::{Column, Rules, age, first_few, or_none, pod};
@@ -212,6 +212,18 @@ pub fn is_api(service: &Service) -> bool {
         service.metadata().namespace.as_str(),
         service.metadata().name.as_str(),
     ) == API_SERVICE
+}
+
+/// The namespace and name of the Service that tells programs the address of the name server.
+pub const DNS_SERVICE: (&str, &str) = ("kube-system", "kube-dns");
+/// Servers that do not read this entry format would take [`DNS_SERVICE`] for a user's, and start the network of pods for it.
+pub(crate) const DNS_SERVICE_FORMAT: u32 = 8;
+
+/// Whether this is the cluster's own [`DNS_SERVICE`]. A user's Service of that name has another address.
+pub fn is_name_server(service: &Service, ranges: Ranges) -> bool {
+    let metadata = service.metadata();
+    (metadata.namespace.as_str(), metadata.name.as_str()) == DNS_SERVICE
+        && spec(service).cluster_ip == ranges.dns_address().to_string()
 }
 
 /// True for a LoadBalancer that no controller of a class looks after.

@@ -82,6 +82,7 @@ function serviceState({metadata, spec, status}, backends) {
   if (blocked?.status === 'True') return {level: 'bad', word: 'Port unavailable', detail: blocked.message};
   if (spec.type === 'ExternalName') return {level: 'quiet', word: 'Alias'};
   if (metadata.namespace === 'default' && metadata.name === 'kubernetes') return {level: 'good', word: 'API'};
+  if (metadata.namespace === 'kube-system' && metadata.name === 'kube-dns' && !spec.selector) return {level: 'good', word: 'DNS'};
   if (!backends) return {level: 'quiet', word: 'Unknown'};
   const ready = backends.filter((backend) => isReady(backend) && (backend.ports.length || !spec.ports)).length;
   if (ready) return {level: ready === backends.length ? 'good' : 'warn', word: `${ready} of ${backends.length} ready`};

@@ -33,6 +33,7 @@ pub mod stamp;
 pub mod state;
 #[cfg(test)]
 mod test_manifests;
+pub mod token_secrets;
 pub mod traces;
 pub mod unknown_fields;
 mod validation;

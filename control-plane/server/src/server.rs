@@ -116,9 +116,7 @@ impl Server {
 
         let from_keyring = leader::FromKeyring {
             invitations: keys::early_invitations(keyring.as_ref()),
-            authority_certificate: keyring
-                .as_ref()
-                .map(|keyring| keyring.authority.certificate_pem()),
+            pod_keys: keyring.as_ref().map(PodKeys::of),
         };
         let sessions = Sessions::default();
         let stop = CancellationToken::new();
@@ -388,7 +386,7 @@ async fn routes(
         metrics: metrics(replica, sessions, host, config, membership_loop, traces),
         cluster: Arc::<ClusterService>::clone(&cluster),
         page_sessions: authenticator.page_sessions().clone(),
-        token_key: pod_keys.map(|keys| keys.token_key),
+        token_signer: pod_keys.map(|keys| keys.token_signer),
         host: host.clone(),
         end,
     };

@@ -1,7 +1,7 @@
 //! Programs with a token of a ServiceAccount, as `kubectl create token` requests it.
 
 use base64::Engine as _;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use bosun_proto::Kind;
 use bosun_proto::api::WatchRequest;
 use http::{Method, StatusCode};
@@ -114,5 +114,40 @@ async fn the_message_for_a_wrong_token_has_the_word_that_clients_look_for() {
         refusal["message"].to_string().contains("Unauthorized"),
         "{refusal}"
     );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_token_of_a_secret_names_the_published_key_and_ends_with_the_secret() {
+    let server = invitations::server().await;
+    let http = server.http();
+    let path = "/api/v1/namespaces/default/secrets/token";
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+        "metadata": {"name": "token", "namespace": "default", "annotations": {"kubernetes.io/service-account.name": "default"}},
+    });
+    let create = async || {
+        server.create(secret.clone()).await;
+        soon(async { while http.get(path).await.json()["data"]["token"].is_null() {} }).await;
+        let filled = http.get(path).await.json();
+        let token = BASE64_STANDARD.decode(filled["data"]["token"].as_str().expect("text"));
+        String::from_utf8(token.expect("base64")).expect("text")
+    };
+    let first = create().await;
+    assert_eq!(status(http, &first).await, StatusCode::OK);
+
+    let issuer = http.get("/.well-known/openid-configuration").await.json();
+    assert_eq!(
+        issuer["jwks_uri"],
+        "https://kubernetes.default.svc.cluster.local/openid/v1/jwks"
+    );
+    let keys = http.get("/openid/v1/jwks").await.json();
+    let header = json!({"alg": "ES256", "kid": keys["keys"][0]["kid"]}).to_string();
+    assert!(first.starts_with(&BASE64_URL_SAFE_NO_PAD.encode(header)));
+
+    http.send(Method::DELETE, path, &[], "").await;
+    let second = create().await;
+    assert_eq!(status(http, &first).await, StatusCode::UNAUTHORIZED);
+    assert_eq!(status(http, &second).await, StatusCode::OK);
     server.stop().await;
 }

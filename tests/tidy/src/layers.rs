@@ -45,7 +45,7 @@ const CORE: Layers = &[
     ],
     &["access", "event", "network"],
     &["admission", "job_records", "problems"],
-    &["traces"],
+    &["token_secrets", "traces"],
 ];
 
 const SCHEDULER: Layers = &[

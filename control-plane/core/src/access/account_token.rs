@@ -1,10 +1,11 @@
-//! Tokens of ServiceAccounts: what they say, who gets one, and whether one is valid. Servers sign them, and no token is stored.
+//! Tokens of ServiceAccounts: what they say, who gets one, and whether one is valid. Servers sign them. Only the tokens
+//! of token Secrets are stored.
 //!
 //! The claims are those of Kubernetes' bound tokens. A token names the ServiceAccount and mostly a pod, by their uids. So all
 //! tokens of a ServiceAccount or pod end with it, and an object that later has its name does not inherit them.
 
 use bosun_proto::authentication_v1::{BoundObjectReference, TokenRequestSpec};
-use bosun_proto::core_v1::{Pod, ServiceAccount};
+use bosun_proto::core_v1::{Pod, Secret, ServiceAccount};
 use bosun_proto::{Key, Kind, Resource, Time};
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,14 @@ use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::Snapshot;
 
-/// The API of this cluster, as a token names it: it issues all tokens, and most are for it.
+/// The API of this cluster, as the audience of a token. Also the issuer of tokens without a public key.
 pub const TOKEN_AUDIENCE: &str = "https://bosun.internal";
+/// The issuer of tokens with a public key. Programs in pods find the key below this address.
+pub const TOKEN_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
+/// The audiences that the API accepts. As in Kubernetes, the issuer is one of them.
+pub const API_AUDIENCES: [&str; 2] = [TOKEN_AUDIENCE, TOKEN_ISSUER];
+/// From this entry format on, all servers verify tokens with the public key, and end tokens with their Secret.
+pub(crate) const PUBLIC_KEY_FORMAT: u32 = 8;
 
 /// How long a token is valid unless the request says it, in seconds. Source of this and the limits: Kubernetes.
 const SECONDS_DEFAULT: i64 = 3_600;
@@ -37,7 +44,7 @@ pub struct TokenClaims {
     /// When it was signed.
     #[serde(rename = "iat")]
     pub issued_at: i64,
-    /// [`TOKEN_AUDIENCE`].
+    /// [`TOKEN_ISSUER`], or [`TOKEN_AUDIENCE`] while the cluster has a server of 0.4.
     #[serde(rename = "iss")]
     pub issuer: String,
     /// The id of the token.
@@ -57,7 +64,7 @@ pub struct TokenClaims {
 /// The objects with which a token ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoundObjects {
-    /// The namespace of both.
+    /// The namespace of the objects.
     pub namespace: String,
     /// The ServiceAccount.
     #[serde(rename = "serviceaccount")]
@@ -65,6 +72,9 @@ pub struct BoundObjects {
     /// The pod whose programs use the token; `None` if others do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod: Option<BoundObject>,
+    /// The Secret with which the token ends, instead of a pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<BoundObject>,
 }
 
 /// An object with which a token ends.
@@ -96,41 +106,43 @@ pub enum TokenError {
     /// Its pod does not exist any more, or has finished.
     #[error("its pod was deleted or has finished")]
     PodGone,
+    /// Its Secret does not exist any more, or has another token.
+    #[error("its Secret was deleted or has another token")]
+    SecretGone,
 }
 
 impl TokenClaims {
-    /// Whose token it is, if it is valid `now` for a program that has these names as audiences.
-    pub fn check(
-        &self,
-        snapshot: &Snapshot,
-        audiences: &[impl AsRef<str>],
-        now: Time,
-    ) -> Result<Subject, TokenError> {
+    /// Whether the public key verifies the token. Otherwise the servers' shared key signs it.
+    pub fn has_public_key(&self) -> bool {
+        self.issuer == TOKEN_ISSUER
+    }
+
+    pub(super) fn check_time(&self, now: Time) -> Result<(), TokenError> {
         if now.seconds >= self.expires_at.saturating_add(CLOCK_DIFFERENCE_MAX) {
             return Err(TokenError::Expired(Time::from_seconds(self.expires_at)));
         }
         if now.seconds.saturating_add(CLOCK_DIFFERENCE_MAX) < self.not_before {
             return Err(TokenError::NotYetValid(Time::from_seconds(self.not_before)));
         }
-        let is_asked = |own: &String| audiences.iter().any(|name| name.as_ref() == own);
-        if !self.audiences.iter().any(is_asked) {
-            return Err(TokenError::OtherAudience(self.audiences.join(", ")));
-        }
-        self.bound_to.subject(snapshot)
+        Ok(())
     }
 }
 
 impl BoundObjects {
-    /// The program with the token, as long as both objects exist.
+    /// The program with the token, as long as its objects exist.
     ///
-    /// The deletion of a ServiceAccount counts from its beginning, even if finalizers delay it. A pod that is being deleted
+    /// The deletion of a ServiceAccount or Secret counts from its beginning, even if finalizers delay it. A pod that is being deleted
     /// still needs its token to end in good order.
     pub fn subject(&self, snapshot: &Snapshot) -> Result<Subject, TokenError> {
-        let account = snapshot.find::<ServiceAccount>(&self.namespace, &self.account.name);
-        let metadata = account.map(|account| account.metadata());
-        if !metadata.is_some_and(|known| known.uid == self.account.uid && known.deletion_timestamp.is_none())
-        {
+        if !self.is_live::<ServiceAccount>(snapshot, &self.account) {
             return Err(TokenError::AccountGone);
+        }
+        if self
+            .secret
+            .as_ref()
+            .is_some_and(|secret| !self.is_live::<Secret>(snapshot, secret))
+        {
+            return Err(TokenError::SecretGone);
         }
         if let Some(bound) = &self.pod {
             let stored = snapshot.find::<Pod>(&self.namespace, &bound.name);
@@ -140,6 +152,14 @@ impl BoundObjects {
             }
         }
         Ok(Subject::of_service_account(&self.namespace, &self.account.name))
+    }
+
+    fn is_live<R: Resource>(&self, snapshot: &Snapshot, bound: &BoundObject) -> bool {
+        snapshot
+            .find::<R>(&self.namespace, &bound.name)
+            .is_some_and(|stored| {
+                stored.metadata().uid == bound.uid && stored.metadata().deletion_timestamp.is_none()
+            })
     }
 }
 
@@ -158,10 +178,19 @@ pub fn issue_token(
         let wrong = FieldError::invalid("spec.expirationSeconds", message);
         return Err(Refusal::Invalid(account.clone(), vec![wrong]));
     }
-    let pod = request
+    let bound = request
         .bound_object_ref
-        .map(|reference| bound_pod(snapshot, account, &reference))
-        .transpose()?;
+        .map(|reference| bound_object(snapshot, account, &reference));
+    let (pod, secret) = match bound.transpose()? {
+        Some((Kind::Pod, pod)) => (Some(pod), None),
+        Some((_, secret)) => (None, Some(secret)),
+        None => (None, None),
+    };
+    let issuer = if snapshot.entry_format() >= PUBLIC_KEY_FORMAT {
+        TOKEN_ISSUER
+    } else {
+        TOKEN_AUDIENCE
+    };
     let mut audiences = request.audiences;
     if audiences.is_empty() {
         audiences.push(TOKEN_AUDIENCE.to_owned());
@@ -170,7 +199,7 @@ pub fn issue_token(
         audiences,
         expires_at: stamp.now.seconds + seconds,
         issued_at: stamp.now.seconds,
-        issuer: TOKEN_AUDIENCE.to_owned(),
+        issuer: issuer.to_owned(),
         id: stamp.uid(),
         bound_to: BoundObjects {
             namespace: account.namespace.to_string(),
@@ -179,6 +208,7 @@ pub fn issue_token(
                 uid: stored.metadata().uid.clone(),
             },
             pod,
+            secret,
         },
         not_before: stamp.now.seconds,
         subject: Subject::of_service_account(&account.namespace, &account.name).name,
@@ -191,29 +221,32 @@ pub fn issue_token(
     }
 }
 
-/// The pod with which a token shall end. It must run under the ServiceAccount.
-fn bound_pod(
+/// The pod or Secret with which a token shall end. A pod must run under the ServiceAccount.
+fn bound_object(
     snapshot: &Snapshot,
     account: &Key,
     reference: &BoundObjectReference,
-) -> Result<BoundObject, Refusal> {
+) -> Result<(Kind, BoundObject), Refusal> {
     let BoundObjectReference {
         kind,
         api_version,
         name,
         uid,
     } = reference;
-    if kind != "Pod" || !matches!(api_version.as_str(), "" | "v1") {
-        let message = format!(
-            "spec.boundObjectRef: a token cannot end with a {kind:?} of {api_version:?}, only with a Pod of v1"
-        );
-        return Err(Refusal::BadRequest(message));
-    }
-    let key = Key::new(Kind::Pod, &account.namespace, name);
-    let stored = snapshot.find_key::<Pod>(&key);
-    let stored = stored.ok_or_else(|| Refusal::NotFound(key.clone()))?;
-    let runs_under = pod::service_account_name(pod::spec(stored));
-    if runs_under != &*account.name {
+    let kind = match (kind.as_str(), api_version.as_str()) {
+        ("Pod", "" | "v1") => Kind::Pod,
+        ("Secret", "" | "v1") if snapshot.entry_format() >= PUBLIC_KEY_FORMAT => Kind::Secret,
+        _ => {
+            return Err(Refusal::BadRequest(format!(
+                "spec.boundObjectRef: a token cannot end with a {kind:?} of {api_version:?}, only with a Pod of v1, or with a \
+                 Secret once all servers are newer than 0.4"
+            )));
+        }
+    };
+    let key = Key::new(kind, &account.namespace, name);
+    let stored = snapshot.get(&key).ok_or_else(|| Refusal::NotFound(key.clone()))?;
+    let runs_under = Pod::from_object(stored).map(|stored| pod::service_account_name(pod::spec(stored)));
+    if let Some(runs_under) = runs_under.filter(|runs_under| *runs_under != &*account.name) {
         let message = format!(
             "spec.boundObjectRef: {key} runs under the ServiceAccount {runs_under:?}, not under {:?}",
             account.name
@@ -223,13 +256,14 @@ fn bound_pod(
     let metadata = stored.metadata();
     if !uid.is_empty() && *uid != metadata.uid {
         let message = format!(
-            "the request names the uid {uid}, and the pod's is {}",
+            "the request names the uid {uid}, and the object's is {}",
             metadata.uid
         );
         return Err(Refusal::Conflict(key, message));
     }
-    Ok(BoundObject {
+    let bound = BoundObject {
         name: name.clone(),
         uid: metadata.uid.clone(),
-    })
+    };
+    Ok((kind, bound))
 }

@@ -11,12 +11,16 @@ mod founding;
 mod invitation;
 mod key_owner;
 pub mod rbac;
+mod signed_token;
 
+pub(crate) use account_token::PUBLIC_KEY_FORMAT;
 pub use account_token::{
-    BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TokenClaims, TokenError, issue_token,
+    API_AUDIENCES, BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TOKEN_ISSUER,
+    TokenClaims, TokenError, issue_token,
 };
 pub use agent_authorization::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
 pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};
 pub use key_owner::{KeyOwner, owner_of_key};
+pub use signed_token::{SecretClaims, SignedToken};

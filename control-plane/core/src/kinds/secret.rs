@@ -11,8 +11,12 @@ use crate::field_error::FieldError;
 use crate::validation::check::Check;
 
 const DEFAULT_TYPE: &str = "Opaque";
-const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
-const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
+/// The type of token Secrets.
+pub(crate) const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
+/// The entry of a token Secret that has the token.
+pub(crate) const TOKEN_KEY: &str = "token";
+/// Names the ServiceAccount of a token Secret.
+pub(crate) const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";
 
 impl Rules for Secret {
     fn fill_defaults(&mut self) {
@@ -48,11 +52,7 @@ impl Rules for Secret {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let is_token = self.r#type == ACCOUNT_TOKEN && !self.data.contains_key("token");
-        let warning = format!(
-            "type {ACCOUNT_TOKEN}: tokens are not stored, so this Secret stays empty: use `kubectl create token`"
-        );
-        let mut warnings: Vec<_> = is_token.then_some(warning).into_iter().collect();
+        let mut warnings = Vec::new();
         if self.r#type == "kubernetes.io/tls" {
             let is_pem = |key: &&str| {
                 self.data

@@ -73,9 +73,15 @@ impl Caller {
                 namespace,
                 account,
                 pod,
+                secret,
             }) => {
                 let mut parts = vec!["serviceaccount", namespace, &account.name, &account.uid];
                 parts.extend(pod.iter().flat_map(|pod| [pod.name.as_str(), pod.uid.as_str()]));
+                parts.extend(
+                    secret
+                        .iter()
+                        .flat_map(|secret| ["secret", secret.name.as_str(), secret.uid.as_str()]),
+                );
                 parts.join("/")
             }
         };
@@ -121,22 +127,27 @@ impl Caller {
     }
 }
 
-/// Reads the objects of a program's token: namespace, name and uid of the ServiceAccount, and mostly name and uid of a pod.
+/// Reads the objects of a program's token: namespace, name and uid of the ServiceAccount, and mostly name and uid of a pod or Secret.
 fn bound_objects(text: &str) -> Option<BoundObjects> {
     let object = |name: &str, uid: &str| BoundObject {
         name: name.to_owned(),
         uid: uid.to_owned(),
     };
     let parts: Vec<&str> = text.split('/').collect();
-    let (namespace, account, pod) = match parts.as_slice() {
-        [namespace, name, uid] => (namespace, object(name, uid), None),
-        [namespace, name, uid, pod, pod_uid] => (namespace, object(name, uid), Some(object(pod, pod_uid))),
+    let [namespace, name, uid, rest @ ..] = parts.as_slice() else {
+        return None;
+    };
+    let (pod, secret) = match rest {
+        [] => (None, None),
+        [name, uid] => (Some(object(name, uid)), None),
+        ["secret", name, uid] => (None, Some(object(name, uid))),
         _ => return None,
     };
     Some(BoundObjects {
         namespace: (*namespace).to_owned(),
-        account,
+        account: object(name, uid),
         pod,
+        secret,
     })
 }
 
@@ -246,11 +257,12 @@ mod tests {
         }
     }
 
-    fn program(pod: Option<BoundObject>) -> Caller {
+    fn program(pod: Option<BoundObject>, secret: Option<BoundObject>) -> Caller {
         Caller::ServiceAccount(BoundObjects {
             namespace: "shop".to_owned(),
             account: object("robot.example"),
             pod,
+            secret,
         })
     }
 
@@ -261,8 +273,9 @@ mod tests {
             Caller::Owner,
             Caller::Anybody,
             Caller::Server(3),
-            program(None),
-            program(Some(object("p"))),
+            program(None, None),
+            program(Some(object("secret")), None),
+            program(None, Some(object("s"))),
             Caller::UnknownKey(key),
         ] {
             assert_eq!(Caller::from_header(&caller.to_header()), Some(caller));

@@ -212,6 +212,7 @@ mod tests {
                 uid: "robot".to_owned(),
             },
             pod: None,
+            secret: None,
         });
         for (requester, expected) in [
             (requester(Caller::Owner), true),

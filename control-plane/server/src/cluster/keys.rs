@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bosun_host::{Disk, Host, Network};
-use bosun_identity::{Fallback, Keyring, ServerTls};
+use bosun_identity::{Fallback, Keyring, ServerTls, TokenSigner};
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_raft::stored_servers;
@@ -178,7 +178,7 @@ pub(crate) fn secure(
     };
     Ok((
         host,
-        authenticator.clone().with_keys(tls, keyring.token_key.clone()),
+        authenticator.clone().with_keys(tls, TokenSigner::of(keyring)),
     ))
 }
 

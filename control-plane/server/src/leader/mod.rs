@@ -10,6 +10,7 @@ mod pace;
 mod plan_reviews;
 mod review_plan;
 mod routine_events;
+mod token_secrets;
 mod wrong_clock;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use bosun_proto::access_v1::Invitation;
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
+use crate::nodes::PodKeys;
 use crate::nodes::heartbeats::{NodeMonitor, Sessions, TimeoutSettings};
 use crate::notifications::{self, WebhookClient};
 use crate::replica::Replica;
@@ -31,8 +33,8 @@ use routine_events::RoutineEvents;
 pub(crate) struct FromKeyring {
     /// If it forms the cluster, the cluster begins with these.
     pub(crate) invitations: Vec<Invitation>,
-    /// In PEM.
-    pub(crate) authority_certificate: Option<String>,
+    /// For token Secrets, and the certificate in each namespace.
+    pub(crate) pod_keys: Option<PodKeys>,
 }
 
 /// Does the leader's work whenever this server leads, until it stops.
@@ -48,6 +50,8 @@ pub(crate) async fn run(
     (webhooks, reviews): (Option<Arc<dyn WebhookClient>>, Transport),
     stop: CancellationToken,
 ) {
+    let pod_keys = from_keyring.pod_keys.as_ref();
+    let certificate = pod_keys.map(|keys| keys.authority_certificate.as_str());
     let mut leadership = replica.leadership();
     tokio::select! {
         () = stop.cancelled() => return,
@@ -80,7 +84,8 @@ pub(crate) async fn run(
             () = driver::run(&replica, &sessions, &host, &routine_events, &reviews, &from_keyring.invitations) => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
-            () = default_objects::run(&replica, &host, from_keyring.authority_certificate.as_deref()) => {}
+            () = default_objects::run(&replica, &host, certificate) => {}
+            () = token_secrets::run(&replica, &host, pod_keys) => {}
             () = network::run(&replica, &host, ranges) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
         }

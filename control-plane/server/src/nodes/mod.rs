@@ -34,7 +34,7 @@ pub(crate) use heartbeats::{Heartbeats, Sessions};
 pub(crate) use image_transfers::ImageTransfers;
 pub(crate) use log_relay::LogRelays;
 pub(crate) use node_changes::NodeChanges;
-pub(crate) use pod_tokens::PodKeys;
+pub(crate) use pod_tokens::{PodKeys, sign_token};
 pub(crate) use rendezvous::Rendezvous;
 pub(crate) use service::NodeAgentsService;
 pub(crate) use session_streams::SessionStreams;

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::time::Duration;
 
-use bosun_core::access::{CLOCK_DIFFERENCE_MAX, issue_token};
+use bosun_core::access::{CLOCK_DIFFERENCE_MAX, TokenClaims, issue_token};
 use bosun_core::admission::account_may_follow;
 use bosun_core::kinds::pod;
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
-use bosun_identity::{Keyring, TokenKey};
+use bosun_identity::{Keyring, TokenSigner};
 use bosun_proto::authentication_v1::{BoundObjectReference, TokenRequestSpec};
 use bosun_proto::core_v1::{Pod, ServiceAccount};
 use bosun_proto::node::{ApiAccess, PodTokens, ProjectedToken, Settings};
@@ -36,17 +36,26 @@ const NO_KEYRING: &str = "the servers have no keyring, so there are no tokens of
 #[derive(Clone)]
 pub(crate) struct PodKeys {
     /// Signs their tokens.
-    pub(crate) token_key: TokenKey,
+    pub(crate) token_signer: TokenSigner,
     /// By this certificate, in PEM, their programs recognise the servers.
-    authority_certificate: String,
+    pub(crate) authority_certificate: String,
 }
 
 impl PodKeys {
     pub(crate) fn of(keyring: &Keyring) -> Self {
         Self {
-            token_key: keyring.token_key.clone(),
+            token_signer: TokenSigner::of(keyring),
             authority_certificate: keyring.authority.certificate_pem(),
         }
+    }
+}
+
+/// Signs a token with the key of its issuer.
+pub(crate) fn sign_token(signer: &TokenSigner, claims: &TokenClaims) -> String {
+    if claims.has_public_key() {
+        signer.sign(claims)
+    } else {
+        signer.shared_key().sign(claims)
     }
 }
 
@@ -220,7 +229,7 @@ impl SentTokens {
             let claims = issue_token(snapshot, &account_key, request, &mut stamp)?;
             let seconds = (claims.expires_at - claims.issued_at) * RENEWAL_PERCENT / 100;
             due = due.min(claims.issued_at + seconds.min(RENEWAL_SECONDS_MAX));
-            Ok::<_, Refusal>(keys.token_key.sign(&claims))
+            Ok::<_, Refusal>(sign_token(&keys.token_signer, &claims))
         };
         let spec = pod::spec(pod);
         let mut tokens = Vec::new();

@@ -1,12 +1,16 @@
 //! Which tokens are issued, and what they say. The tests of the guard in bosun-control-plane check which ones are valid.
 
-use bosun_core::access::{TokenClaims, issue_token};
+use bosun_core::access::{TokenClaims, TokenError, issue_token};
 use bosun_core::refusal::Refusal;
+use bosun_core::state::Machine;
 use bosun_proto::core_v1::{Pod, ServiceAccount};
+use bosun_proto::log::Entry;
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::json;
 
 use crate::Fixture;
+
+const SECRET: &str = "{apiVersion: v1, kind: Secret, metadata: {name: s}}";
 
 /// The ServiceAccounts robot and idle, and a pod that runs under robot.
 fn fixture() -> Fixture {
@@ -41,7 +45,8 @@ fn a_token_says_what_those_of_kubernetes_say() {
     assert_eq!(
         serde_json::to_value(&claims).unwrap(),
         json!({
-            "aud": ["https://bosun.internal"], "exp": now + 600, "iat": now, "iss": "https://bosun.internal", "jti": claims.id,
+            "aud": ["https://bosun.internal"], "exp": now + 600, "iat": now, "jti": claims.id,
+            "iss": "https://kubernetes.default.svc.cluster.local",
             "kubernetes.io": {
                 "namespace": "default",
                 "serviceaccount": {"name": "robot", "uid": account},
@@ -67,7 +72,8 @@ fn requests_that_cannot_be_met_are_refused() {
         ),
         ("missing", json!({}), "not found"),
         ("robot", pod("Pod", "missing"), "not found"),
-        ("robot", pod("Secret", "p"), "only with a Pod"),
+        ("robot", pod("Secret", "p"), "not found"),
+        ("robot", pod("Node", "p"), "only with a Pod"),
         ("idle", pod("Pod", "p"), "runs under the ServiceAccount \"robot\""),
     ] {
         let answer = match issue(&mut fixture, account, request.clone()) {
@@ -75,5 +81,38 @@ fn requests_that_cannot_be_met_are_refused() {
             Err(refusal) => refusal.to_string(),
         };
         assert!(answer.contains(expected), "{account} {request}: {answer}");
+    }
+}
+
+#[test]
+fn a_token_ends_with_the_secret_that_it_is_bound_to() {
+    let mut fixture = fixture();
+    fixture.apply(SECRET);
+    let request = json!({"boundObjectRef": {"kind": "Secret", "name": "s"}});
+    let bound_to = issue(&mut fixture, "robot", request).unwrap().bound_to;
+    fixture.delete(&Key::new(Kind::Secret, "default", "s"), None);
+    fixture.apply(SECRET);
+    assert_eq!(
+        bound_to.subject(&fixture.snapshot()).err(),
+        Some(TokenError::SecretGone)
+    );
+}
+
+#[test]
+fn public_keys_and_bound_secrets_begin_when_all_servers_know_them() {
+    let mut fixture = fixture();
+    fixture.apply(SECRET);
+    let account = Key::new(Kind::ServiceAccount, "default", "robot");
+    let mut machine = Machine::new(fixture.snapshot());
+    for (format, expected) in [(7, false), (8, true)] {
+        let commands = Vec::new();
+        machine.apply(Entry { commands, format }).unwrap();
+        let mut issue = |request: serde_json::Value| {
+            let request = serde_json::from_value(request).unwrap();
+            fixture.stamp(|stamp| issue_token(&machine.snapshot(), &account, request, stamp))
+        };
+        assert_eq!(issue(json!({})).unwrap().has_public_key(), expected);
+        let bound = issue(json!({"boundObjectRef": {"kind": "Secret", "name": "s"}}));
+        assert_eq!(bound.is_ok(), expected);
     }
 }

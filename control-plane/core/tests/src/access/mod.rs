@@ -4,3 +4,4 @@ mod access_tests;
 mod account_token_tests;
 mod agent_authorization_tests;
 mod rbac;
+mod token_secret_tests;

@@ -3,9 +3,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bosun_core::access::{TOKEN_AUDIENCE, TokenClaims, TokenError};
+use bosun_core::access::{API_AUDIENCES, SignedToken, TokenError};
 use bosun_host::{Encryption, Peer};
-use bosun_identity::TokenKey;
+use bosun_identity::TokenSigner;
 use http::{HeaderMap, Request, header};
 
 use super::rules::BlockReason;
@@ -19,24 +19,24 @@ const TOKEN_PROTOCOL_PREFIX: &str = "base64url.bearer.authorization.k8s.io.";
 
 /// The program whose token a request has. `None` if it has no token that this cluster has signed.
 pub(super) fn identify_program(
-    key: &TokenKey,
+    signer: &TokenSigner,
     replica: Option<&Replica>,
     peer: &Peer,
     headers: &HeaderMap,
 ) -> Result<Option<Caller>, BlockReason> {
-    let Some(claims) = bearer_token(headers).and_then(|token| key.verify::<TokenClaims>(token)) else {
+    let text = bearer_token(headers).unwrap_or_default();
+    let Some(token) = signer.verify::<SignedToken>(text) else {
         return Ok(None);
     };
     check_secrecy(peer)?;
     let invalid = |reason| BlockReason::InvalidToken {
-        subject: claims.subject.clone(),
+        subject: token.subject().to_owned(),
         reason,
     };
     // A server that belongs to no cluster yet knows no ServiceAccounts.
     let replica = replica.ok_or_else(|| invalid(TokenError::AccountGone))?;
-    let checked = claims.check(&replica.snapshot(), &[TOKEN_AUDIENCE], replica.now());
-    checked.map_err(invalid)?;
-    Ok(Some(Caller::ServiceAccount(claims.bound_to)))
+    let checked = token.check(text, &replica.snapshot(), &API_AUDIENCES, replica.now());
+    Ok(Some(Caller::ServiceAccount(checked.map_err(invalid)?)))
 }
 
 /// As whom a browser acts that has signed in by a link. `None` if the request has no token of a session.

@@ -2,9 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bosun_core::access::{BoundObject, BoundObjects};
+use bosun_core::access::{BoundObject, BoundObjects, TOKEN_AUDIENCE, TOKEN_ISSUER, TokenClaims};
 use bosun_core::state::Write;
 use bosun_host::{PeerIdentity, WallTime};
+use bosun_identity::Keyring;
 use bosun_proto::Object;
 use bosun_proto::core_v1::{Namespace, Pod, PodStatus, ServiceAccount};
 use bosun_proto::meta_v1::ObjectMeta;
@@ -54,14 +55,18 @@ async fn replica() -> Replica {
     replica
 }
 
-fn authenticator(replica: &Replica, key: &TokenKey, local_users: LocalUsers) -> Authenticator {
+fn signer() -> TokenSigner {
+    TokenSigner::of(&Keyring::generate().unwrap())
+}
+
+fn authenticator(replica: &Replica, key: &TokenSigner, local_users: LocalUsers) -> Authenticator {
     let address = "127.0.0.1:7600";
     let config = Config {
         local_users,
         ..Config::new("/data", address.parse().unwrap())
     };
     Authenticator {
-        token_key: Some(key.clone()),
+        token_signer: Some(key.clone()),
         ..Authenticator::new(&config, address).with_members(replica.clone())
     }
 }
@@ -77,12 +82,13 @@ fn claims(replica: &Replica) -> TokenClaims {
         audiences: vec![TOKEN_AUDIENCE.to_owned()],
         expires_at: now + 600,
         issued_at: now,
-        issuer: TOKEN_AUDIENCE.to_owned(),
+        issuer: TOKEN_ISSUER.to_owned(),
         id: String::new(),
         bound_to: BoundObjects {
             namespace: "shop".to_owned(),
             account: object("robot", "1"),
             pod: Some(object("running", "2")),
+            secret: None,
         },
         not_before: now,
         subject: "system:serviceaccount:shop:robot".to_owned(),
@@ -123,7 +129,7 @@ type Change = fn(&mut TokenClaims);
 
 #[tokio::test(start_paused = true)]
 async fn a_token_of_this_cluster_decides_alone() {
-    let (replica, key) = (replica().await, TokenKey::generate().unwrap());
+    let (replica, key) = (replica().await, signer());
     let own = authenticator(&replica, &key, LocalUsers::Owner);
     let everybodys = authenticator(&replica, &key, LocalUsers::All);
     let changes: [(Change, &str); 12] = [
@@ -184,7 +190,7 @@ async fn a_token_of_this_cluster_decides_alone() {
 /// Programs that were written for servers without credentials send such texts, too.
 #[tokio::test(start_paused = true)]
 async fn other_tokens_count_nowhere_and_are_ignored_where_everybody_is_answered() {
-    let (replica, key) = (replica().await, TokenKey::generate().unwrap());
+    let (replica, key) = (replica().await, signer());
     let own = authenticator(&replica, &key, LocalUsers::Owner);
     let everybodys = authenticator(&replica, &key, LocalUsers::All);
     let claims = claims(&replica);
@@ -197,7 +203,7 @@ async fn other_tokens_count_nowhere_and_are_ignored_where_everybody_is_answered(
     };
     for (what, token) in [
         ("dummy", "x".to_owned()),
-        ("another key", TokenKey::generate().unwrap().sign(&claims)),
+        ("another key", signer().sign(&claims)),
         ("no signature", signed.replace(signature, "")),
         ("no algorithm", with_header(r#"{"alg":"none","typ":"JWT"}"#, "")),
         (
@@ -217,7 +223,7 @@ async fn other_tokens_count_nowhere_and_are_ignored_where_everybody_is_answered(
 
 #[tokio::test(start_paused = true)]
 async fn tokens_come_encrypted_or_from_this_machine() {
-    let (replica, key) = (replica().await, TokenKey::generate().unwrap());
+    let (replica, key) = (replica().await, signer());
     let authenticator = authenticator(&replica, &key, LocalUsers::Owner);
     let token = key.sign(&claims(&replica));
     let other_user = Peer {
@@ -240,7 +246,7 @@ async fn tokens_come_encrypted_or_from_this_machine() {
 /// Agents connect for pods from an address of their own, but as the user who may do everything.
 #[tokio::test(start_paused = true)]
 async fn pods_need_a_token_and_tls() {
-    let (replica, key) = (replica().await, TokenKey::generate().unwrap());
+    let (replica, key) = (replica().await, signer());
     let token = key.sign(&claims(&replica));
     for local_users in [LocalUsers::Owner, LocalUsers::All] {
         let authenticator = authenticator(&replica, &key, local_users);
@@ -268,5 +274,24 @@ async fn pods_need_a_token_and_tls() {
                 "{encryption:?} {credential:?}: {answer}"
             );
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_of_both_issuers_are_valid_and_older_servers_verify_those_of_theirs() {
+    let replica = replica().await;
+    let signer = signer();
+    let authenticator = authenticator(&replica, &signer, LocalUsers::Owner);
+    for issuer in [TOKEN_AUDIENCE, TOKEN_ISSUER] {
+        let claims = TokenClaims {
+            issuer: issuer.to_owned(),
+            audiences: vec![issuer.to_owned()],
+            ..claims(&replica)
+        };
+        let token = crate::nodes::sign_token(&signer, &claims);
+        let caller = identified(&authenticator, &peer(LOOPBACK, Encryption::None), &token);
+        assert!(caller.starts_with("ServiceAccount("), "{caller}");
+        let by_older_server = signer.shared_key().verify::<TokenClaims>(&token);
+        assert_eq!(by_older_server.is_some(), issuer == TOKEN_AUDIENCE);
     }
 }

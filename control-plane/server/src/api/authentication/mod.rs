@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use bosun_core::access::{KeyOwner, TokenError, owner_of_key};
 use bosun_host::{Connection, Encryption, Peer, PeerIdentity};
-use bosun_identity::{ServerTls, TokenKey};
+use bosun_identity::{ServerTls, TokenSigner};
 use futures::future::{BoxFuture, Either};
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use tokio::time::sleep;
@@ -68,7 +68,7 @@ pub(crate) struct Authenticator {
     /// `None` if the server has no keyring.
     tls: Option<ServerTls>,
     /// Recognises the tokens of ServiceAccounts. `None` if the server has no keyring.
-    token_key: Option<TokenKey>,
+    token_signer: Option<TokenSigner>,
     /// Knows whose key is whose. `None` while the server belongs to no cluster; then every key is unknown.
     replica: Option<Replica>,
     /// Wakes when somebody may have lost access. `None` while the server belongs to no cluster.
@@ -87,7 +87,7 @@ impl Authenticator {
             names: HostNames::new(config, advertised),
             answered: config.answered(),
             tls: None,
-            token_key: None,
+            token_signer: None,
             replica: None,
             access_changes: None,
             audit_log: None,
@@ -97,10 +97,10 @@ impl Authenticator {
     }
 
     /// Also takes connections by TLS, and tokens that this key has signed.
-    pub(crate) fn with_keys(self, tls: ServerTls, token_key: TokenKey) -> Self {
+    pub(crate) fn with_keys(self, tls: ServerTls, token_signer: TokenSigner) -> Self {
         Self {
             tls: Some(tls),
-            token_key: Some(token_key),
+            token_signer: Some(token_signer),
             ..self
         }
     }
@@ -279,7 +279,7 @@ impl Authenticator {
 
     /// The program whose token a request has, if it has one of this cluster.
     fn identify_program(&self, peer: &Peer, request: &Request<Body>) -> Result<Option<Caller>, BlockReason> {
-        match &self.token_key {
+        match &self.token_signer {
             Some(key) => identify_program(key, self.replica.as_ref(), peer, request.headers()),
             None => Ok(None),
         }
@@ -351,7 +351,7 @@ fn may_be_outdated(refused: &BlockReason) -> bool {
         refused,
         BlockReason::UnknownKey(_)
             | BlockReason::InvalidToken {
-                reason: TokenError::AccountGone | TokenError::PodGone,
+                reason: TokenError::AccountGone | TokenError::PodGone | TokenError::SecretGone,
                 ..
             }
     )

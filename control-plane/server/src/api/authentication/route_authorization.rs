@@ -159,6 +159,7 @@ mod tests {
                 namespace: "b".to_owned(),
                 account,
                 pod: None,
+                secret: None,
             }),
             Caller::Node { name, key },
             Caller::UnknownKey(key),

@@ -47,7 +47,7 @@ use axum::routing::any;
 use axum::{Extension, Router};
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
-use bosun_identity::TokenKey;
+use bosun_identity::TokenSigner;
 use bosun_proto::api::BackupPart;
 use bosun_proto::api::cluster_server::Cluster;
 use bosun_proto::custom::is_custom_group;
@@ -103,7 +103,7 @@ pub(crate) struct RestServer {
     /// The browsers that have signed in by a link.
     pub(crate) page_sessions: PageSessions,
     /// Signs tokens. `None` if the server has no keyring.
-    pub(crate) token_key: Option<TokenKey>,
+    pub(crate) token_signer: Option<TokenSigner>,
     pub(crate) host: Host,
     /// Cancelled when the server stops. Connections that were upgraded from HTTP end then, too.
     pub(crate) end: CancellationToken,
@@ -120,7 +120,7 @@ struct Rest {
     sessions: Sessions,
     cluster: Arc<ClusterCalls>,
     page_sessions: PageSessions,
-    token_key: Option<TokenKey>,
+    token_signer: Option<TokenSigner>,
     host: Host,
     end: CancellationToken,
 }
@@ -150,7 +150,7 @@ impl RestServer {
             sessions: self.sessions,
             cluster: self.cluster,
             page_sessions: self.page_sessions,
-            token_key: self.token_key,
+            token_signer: self.token_signer,
             host: self.host,
             end: self.end,
         };
@@ -320,6 +320,8 @@ impl Rest {
         }
         let custom = self.described_versions(path).await;
         match path {
+            "/.well-known/openid-configuration" => self.describe_issuer(),
+            tokens::KEYS_PATH => self.public_keys(),
             "/version" => Ok(server_info::version()),
             "/api" | "/apis" => Ok(discovery::groups(&head.headers, path == "/api", &custom)),
             _ if path.starts_with("/openapi/") => {

@@ -1,8 +1,8 @@
-//! Tokens of ServiceAccounts: issues them, and tells other programs whose they are.
+//! Tokens of ServiceAccounts: issues them, publishes their key, and tells other programs whose they are.
 
 use axum::response::Response;
 use bosun_core::access::rbac::Subject;
-use bosun_core::access::{TOKEN_AUDIENCE, TokenClaims, issue_token};
+use bosun_core::access::{API_AUDIENCES, BoundObjects, SignedToken, TOKEN_ISSUER, issue_token};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
 use bosun_proto::Time;
@@ -12,13 +12,40 @@ use http::{HeaderMap, StatusCode};
 use serde_json::{Value, json};
 
 use super::request_body::ParsedBody;
-use super::responses::{RestError, json_response, typed_document};
+use super::responses::{RestError, json_response, response_of_type, typed_document};
 use super::{ObjectRequest, Rest};
+use crate::nodes::sign_token;
 use crate::replica::Freshness;
 
 const API_VERSION: &str = "authentication.k8s.io/v1";
+/// The path of the public keys. Source: Kubernetes.
+pub(super) const KEYS_PATH: &str = "/openid/v1/jwks";
 
 impl Rest {
+    /// The document of OpenID Connect Discovery. A server without a keyring has none.
+    pub(super) fn describe_issuer(&self) -> Result<Response, RestError> {
+        let signer = self.token_signer.as_ref().ok_or_else(RestError::no_such_path)?;
+        let document = json!({
+            "issuer": TOKEN_ISSUER,
+            "jwks_uri": format!("{TOKEN_ISSUER}{KEYS_PATH}"),
+            "response_types_supported": ["id_token"],
+            "subject_types_supported": ["public"],
+            "id_token_signing_alg_values_supported": [signer.public_key()["alg"]],
+        });
+        Ok(json_response(StatusCode::OK, &document))
+    }
+
+    /// The keys that verify tokens, as a JSON Web Key Set.
+    pub(super) fn public_keys(&self) -> Result<Response, RestError> {
+        let signer = self.token_signer.as_ref().ok_or_else(RestError::no_such_path)?;
+        let keys = json!({"keys": [signer.public_key()]}).to_string();
+        Ok(response_of_type(
+            StatusCode::OK,
+            "application/jwk-set+json",
+            keys.into(),
+        ))
+    }
+
     /// Issues a token of a ServiceAccount. It is stored nowhere.
     pub(super) async fn create_token(
         &self,
@@ -27,7 +54,7 @@ impl Rest {
     ) -> Result<Response, RestError> {
         let mut document: TokenRequest = ParsedBody::parse(&request.headers, body)?.message()?;
         let account = request.target.key()?;
-        let Some(key) = &self.token_key else {
+        let Some(signer) = &self.token_signer else {
             let message = "this server has no keyring, and so no key to sign tokens; start it with --keys FILE, which `bosun keys new FILE` \
                            makes";
             return Err(Refusal::BadRequest(message.into()).into());
@@ -43,7 +70,7 @@ impl Rest {
             issue_token(&snapshot, &account, spec.clone(), &mut stamp)?
         };
         document.status = Some(TokenRequestStatus {
-            token: key.sign(&claims),
+            token: sign_token(signer, &claims),
             expiration_timestamp: Some(Time::from_seconds(claims.expires_at)),
         });
         // Clients learn what was chosen for them.
@@ -70,18 +97,18 @@ impl Rest {
             let message = "spec.token: missing: say which token is meant";
             return Err(Refusal::BadRequest(message.into()).into());
         }
-        let mut audiences = spec.audiences.clone();
+        let mut audiences: Vec<_> = spec.audiences.iter().map(String::as_str).collect();
         if audiences.is_empty() {
-            audiences.push(TOKEN_AUDIENCE.to_owned());
+            audiences.extend(API_AUDIENCES);
         }
-        let key = self.token_key.as_ref();
-        let status = match key.and_then(|key| key.verify::<TokenClaims>(&spec.token)) {
+        let signer = self.token_signer.as_ref();
+        let status = match signer.and_then(|signer| signer.verify::<SignedToken>(&spec.token)) {
             None => not_valid("this cluster has not signed the token"),
-            Some(claims) => {
+            Some(token) => {
                 let replica = self.operations.replica();
                 let snapshot = Freshness::MostRecent.snapshot(replica).await?;
-                match claims.check(&snapshot, &audiences, replica.now()) {
-                    Ok(subject) => valid(claims, subject, &audiences),
+                match token.check(&spec.token, &snapshot, &audiences, replica.now()) {
+                    Ok(bound_to) => valid(&token, bound_to, &audiences),
                     Err(why) => not_valid(&format!("the token is not valid: {why}")),
                 }
             }
@@ -97,15 +124,21 @@ fn not_valid(why: &str) -> Value {
 }
 
 /// Whose token it is, and for which of the names in `audiences`.
-fn valid(claims: TokenClaims, subject: Subject, audiences: &[String]) -> Value {
-    let bound_to = claims.bound_to;
+fn valid(token: &SignedToken, bound_to: BoundObjects, audiences: &[&str]) -> Value {
+    let subject = Subject::of_service_account(&bound_to.namespace, &bound_to.account.name);
     // Source of the names: Kubernetes.
-    let mut extra = json!({"authentication.kubernetes.io/credential-id": [format!("JTI={}", claims.id)]});
+    let mut extra = json!({});
+    if let SignedToken::Requested(claims) = token {
+        extra["authentication.kubernetes.io/credential-id"] = json!([format!("JTI={}", claims.id)]);
+    }
     if let Some(pod) = bound_to.pod {
         extra["authentication.kubernetes.io/pod-name"] = json!([pod.name]);
         extra["authentication.kubernetes.io/pod-uid"] = json!([pod.uid]);
     }
-    let common = claims.audiences.iter().filter(|name| audiences.contains(name));
+    let common = token
+        .audiences()
+        .into_iter()
+        .filter(|name| audiences.contains(name));
     json!({
         "authenticated": true,
         "user": {

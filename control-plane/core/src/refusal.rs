@@ -293,6 +293,10 @@ impl Refusal {
     }
 }
 
+/// The phrase of Kubernetes by which programs recognise an outdated write.
+pub(crate) const MODIFIED: &str =
+    "the object has been modified; please apply your changes to the latest version and try again";
+
 const NAMESPACE_TERMINATING: &str = "its namespace takes nothing new because it is being terminated: create it in another one, or wait and recreate the namespace";
 
 impl From<Rejection> for Refusal {
@@ -302,9 +306,7 @@ impl From<Rejection> for Refusal {
             Reason::AlreadyExists => Self::AlreadyExists(key),
             Reason::NotFound => Self::NotFound(key),
             Reason::Conflict { current } => {
-                let message = format!(
-                    "the object has been modified and is at version {current} now: read it again and repeat the change"
-                );
+                let message = format!("{MODIFIED}: it is at version {current} now");
                 Self::Conflict(key, message)
             }
             // Nobody can delete it, so the first leader is about to create it.
@@ -338,7 +340,9 @@ impl std::fmt::Display for Refusal {
         match self {
             Self::NotFound(key) => write!(f, "{} not found", named(key)),
             Self::AlreadyExists(key) => write!(f, "{} already exists", named(key)),
-            Self::Conflict(key, message) => write!(f, "{} cannot be changed: {message}", named(key)),
+            Self::Conflict(key, message) => {
+                write!(f, "Operation cannot be fulfilled on {}: {message}", named(key))
+            }
             Self::Forbidden(key, message) => write!(f, "{} is forbidden: {message}", named(key)),
             Self::NamespaceTerminating(key) => {
                 write!(f, "{} is forbidden: {NAMESPACE_TERMINATING}", named(key))
@@ -475,7 +479,7 @@ mod tests {
                 409,
                 "Conflict",
                 "cronjobs",
-                r#"cronjobs.batch "x""#,
+                r#"Operation cannot be fulfilled on cronjobs.batch "x": why"#,
             ),
             (
                 Refusal::Forbidden(key(), why()),

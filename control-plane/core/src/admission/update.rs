@@ -11,7 +11,7 @@ use super::{
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
-use crate::refusal::Refusal;
+use crate::refusal::{MODIFIED, Refusal};
 use crate::state::Snapshot;
 use crate::{job_dependencies, managed_fields, scale};
 
@@ -193,7 +193,7 @@ pub(super) fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object,
     }
     if !asked.resource_version.is_empty() && asked.resource_version != is.resource_version {
         let message = format!(
-            "the object has been modified: the change was made to version {}, it is at version {} now; read it again and repeat the change",
+            "{MODIFIED}: the change was made to version {}, it is at version {} now",
             asked.resource_version, is.resource_version
         );
         return Err(Refusal::Conflict(key, message));

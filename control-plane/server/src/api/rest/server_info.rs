@@ -43,7 +43,7 @@ fn architecture() -> &'static str {
 
 /// [`health`] of a server with this replica. It is ready if the cluster has a leader, and a linearizable read succeeds here.
 pub(crate) async fn health_of(uri: &Uri, replica: &Replica) -> Option<Response> {
-    if !matches!(uri.path().trim_matches('/'), "readyz" | "healthz") {
+    if !asks_for_readiness(uri)? {
         return health(uri, None);
     }
     if let Some(problem) = replica.leader_problem() {
@@ -68,11 +68,7 @@ pub(crate) async fn health_of(uri: &Uri, replica: &Replica) -> Option<Response> 
 /// the name of the check that has failed, and why.
 pub(crate) fn health(uri: &Uri, problem: Option<(&str, &str)>) -> Option<Response> {
     let name = uri.path().trim_matches('/');
-    let asks_for_more = match name {
-        "livez" => false,
-        "readyz" | "healthz" => true,
-        _ => return None,
-    };
+    let asks_for_more = asks_for_readiness(uri)?;
     let problem = problem.filter(|_| asks_for_more);
     let code = if problem.is_none() {
         StatusCode::OK
@@ -97,6 +93,16 @@ pub(crate) fn health(uri: &Uri, problem: Option<(&str, &str)>) -> Option<Respons
     ))
 }
 
+/// `None` if the path is no health check. Programs ask Kubernetes for `etcd` to learn whether its storage works.
+fn asks_for_readiness(uri: &Uri) -> Option<bool> {
+    let path = uri.path().trim_matches('/');
+    match path.split_once('/').unwrap_or((path, "")) {
+        ("livez", "") | ("livez" | "readyz" | "healthz", "ping") => Some(false),
+        ("readyz" | "healthz", "" | "leader" | "etcd") => Some(true),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use http_body_util::BodyExt;
@@ -109,6 +115,9 @@ mod tests {
         for (path, problem, code, text) in [
             ("/readyz", None, 200, "ok"),
             ("/livez", few, 200, "ok"),
+            ("/livez/ping", few, 200, "ok"),
+            ("/readyz/ping", few, 200, "ok"),
+            ("/healthz/etcd", None, 200, "ok"),
             (
                 "/readyz?verbose",
                 None,

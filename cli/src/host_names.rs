@@ -79,9 +79,51 @@ pub(crate) fn parse_host_name(text: &str) -> Result<String, String> {
     Ok(text.to_lowercase())
 }
 
+/// Reads an origin, and writes it as browsers do: without the default port. For clap's `value_parser`.
+pub(crate) fn parse_origin(text: &str) -> Result<String, String> {
+    let text = text.to_lowercase();
+    let origin = text.strip_suffix('/').unwrap_or(&text);
+    let fits = |char: char| char.is_ascii_alphanumeric() || "-_.:[]".contains(char);
+    let default_port = match origin
+        .split_once("://")
+        .filter(|(_, host)| !host.is_empty() && host.chars().all(fits))
+    {
+        Some(("http", _)) => ":80",
+        Some(("https", _)) => ":443",
+        _ => {
+            return Err(
+                "write scheme and host without a path or wildcard, for example https://example.org:8443"
+                    .to_owned(),
+            );
+        }
+    };
+    Ok(origin.strip_suffix(default_port).unwrap_or(origin).to_owned())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{hostname, names_in, parse_host_name};
+    use super::{hostname, names_in, parse_host_name, parse_origin};
+
+    #[test]
+    fn origins_are_written_as_browsers_send_them() {
+        assert_eq!(
+            parse_origin("https://A.example:443/").unwrap(),
+            "https://a.example"
+        );
+        assert_eq!(parse_origin("http://[::1]:443").unwrap(), "http://[::1]:443");
+        for wrong in [
+            "",
+            "*",
+            "null",
+            "a.example",
+            "https://",
+            "https://*.example",
+            "https://a/b",
+            "ftp://a",
+        ] {
+            assert!(parse_origin(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn the_machine_has_a_name() {

@@ -43,6 +43,8 @@ pub(crate) struct Settings {
     pub(crate) listen: SocketAddr,
     /// Names under which clients reach it, beside localhost.
     pub(crate) host_names: Vec<String>,
+    /// The origins of other web pages whose requests it answers.
+    pub(crate) allowed_origins: Vec<String>,
     /// Also answer other machines in plain text.
     pub(crate) insecure_plaintext: bool,
     /// Which users of this machine may use it.
@@ -86,6 +88,7 @@ impl Embedded {
         let config = bosun_control_plane::Config {
             version: VERSION.to_owned(),
             host_names: settings.host_names,
+            allowed_origins: settings.allowed_origins,
             keys: Keys::DataDirectory,
             insecure_plaintext: settings.insecure_plaintext,
             local_users: settings.local_users,

@@ -5,7 +5,7 @@ use crate::daemons::embedded::{check_directory, parse_listen, server_failure};
 use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
-use crate::host_names::{self, parse_host_name};
+use crate::host_names::{self, parse_host_name, parse_origin};
 use crate::signals::Stop;
 use crate::verbs::backup::key_file_of;
 use crate::version::VERSION;
@@ -48,6 +48,9 @@ pub(crate) struct Args {
     /// certificate has these names, too
     #[arg(long = "allow-host", visible_alias = "tls-san", value_name = "NAME", value_delimiter = ',', value_parser = parse_host_name)]
     allow_hosts: Vec<String>,
+    /// Trust requests from the pages of a dashboard, such as `https://example.org`. May be given several times
+    #[arg(long = "allow-origin", value_name = "ORIGIN", value_delimiter = ',', value_parser = parse_origin)]
+    allow_origins: Vec<String>,
     /// The keys of the cluster, as `bosun keys new FILE` makes them, the same for each server. The server copies them into its data directory
     /// [default: those in the data directory; a server without others makes its own]
     #[arg(long, value_name = "FILE")]
@@ -148,6 +151,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let config = Config {
         version: VERSION.to_owned(),
         host_names: [args.allow_hosts, own_names].concat(),
+        allowed_origins: args.allow_origins,
         name: args.name,
         advertise: args.advertise,
         servers: args.servers.unwrap_or_default().0,

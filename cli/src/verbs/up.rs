@@ -11,7 +11,7 @@ use crate::daemons::runtime::{self, RuntimeOption};
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
 use crate::failure::UsageError;
-use crate::host_names::{self, parse_host_name};
+use crate::host_names::{self, parse_host_name, parse_origin};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use anyhow::Result;
@@ -25,7 +25,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// The options that a cluster of several processes does not have. It is for trying things out on one machine.
-const ONLY_EMBEDDED: [&str; 3] = ["allow_hosts", "insecure_plaintext", "local_users"];
+const ONLY_EMBEDDED: [&str; 4] = [
+    "allow_hosts",
+    "allow_origins",
+    "insecure_plaintext",
+    "local_users",
+];
 
 /// The arguments of `up`.
 #[derive(Debug, ClapArgs)]
@@ -57,6 +62,9 @@ pub(crate) struct Args {
     /// names are refused, since web pages could send them
     #[arg(long = "allow-host", value_name = "NAME", value_delimiter = ',', value_parser = parse_host_name)]
     allow_hosts: Vec<String>,
+    /// Trust requests from the pages of a dashboard, such as `https://example.org`. May be given several times
+    #[arg(long = "allow-origin", value_name = "ORIGIN", value_delimiter = ',', value_parser = parse_origin)]
+    allow_origins: Vec<String>,
     /// Serve other machines in plain text as well, and without asking who they are
     #[arg(long)]
     insecure_plaintext: bool,
@@ -135,6 +143,7 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
         data_directory: data_directory.clone(),
         listen: args.listen,
         host_names: [args.allow_hosts, own_names].concat(),
+        allowed_origins: args.allow_origins,
         insecure_plaintext: args.insecure_plaintext,
         local_users: args.local_users.chosen(),
         webhooks: Some(args.webhooks.client(&context.environment)),

@@ -34,6 +34,8 @@ pub struct Config {
     /// Further names by which clients reach this server, besides those in `advertise` and `servers`. Requests with
     /// other host names are refused, because web pages could have sent them. IP addresses and localhost always work.
     pub host_names: Vec<String>,
+    /// The origins of other web pages whose requests are answered, as browsers write them: `https://dashboard.example`.
+    pub allowed_origins: Vec<String>,
     /// Where the server gets the keyring of its cluster from. Without one, it speaks plain text only.
     pub keys: Keys,
     /// The backup with which the server forms a cluster of its own when it first starts. Ignored from then on.
@@ -69,6 +71,7 @@ impl Config {
             advertise: None,
             servers: Vec::new(),
             host_names: Vec::new(),
+            allowed_origins: Vec::new(),
             keys: Keys::None,
             restore: None,
             insecure_plaintext: false,

@@ -208,6 +208,7 @@ async fn in_directory(
         .for_temporary_cluster(&context.environment);
     let settings = Settings {
         host_names: Vec::new(),
+        allowed_origins: Vec::new(),
         resources: Vec::new(),
         data_directory: directory.to_owned(),
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),

@@ -64,6 +64,7 @@ const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct Authenticator {
     names: HostNames,
+    allowed_origins: Arc<[String]>,
     answered: Answered,
     /// `None` if the server has no keyring.
     tls: Option<ServerTls>,
@@ -85,6 +86,7 @@ impl Authenticator {
     pub(crate) fn new(config: &Config, advertised: &str) -> Self {
         Self {
             names: HostNames::new(config, advertised),
+            allowed_origins: config.allowed_origins.as_slice().into(),
             answered: config.answered(),
             tls: None,
             token_signer: None,
@@ -152,7 +154,7 @@ impl Authenticator {
             return false;
         }
         let request = Request::new(());
-        let caller = check_request(peer, &request, |_| false)
+        let caller = check_request(peer, &request, |_| false, &[])
             .and_then(|()| identify(peer, request.headers(), self.answered));
         caller.is_ok_and(|caller| !matches!(self.recognise(caller), Caller::UnknownKey(_)))
     }
@@ -233,7 +235,7 @@ impl Authenticator {
     /// The caller of a request from `peer`, or why it is refused.
     fn check(&self, peer: &Peer, request: &mut Request<Body>) -> Result<Caller, BlockReason> {
         let is_known = |name: &str| self.names.has(name, peer.encryption);
-        check_request(peer, request, is_known)?;
+        check_request(peer, request, is_known, &self.allowed_origins)?;
         if is_from_pod(peer) {
             return self.check_pod(peer, request);
         }

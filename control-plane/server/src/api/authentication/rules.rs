@@ -49,7 +49,8 @@ pub(super) enum BlockReason {
     /// The browser says that a page from another address has sent it.
     #[error(
         "refused a request to \"{host}\" that a web page of {origin} sent; if there is a proxy between them, let it pass on the header Host, and \
-         start the server with --allow-host and the proxy's name; a program whose WebSockets always have an Origin needs a bearer token"
+         start the server with --allow-host and the proxy's name; for a dashboard that you trust, start it with --allow-origin and \
+         the dashboard's address; a program whose WebSockets always have an Origin needs a bearer token"
     )]
     OtherOrigin {
         /// Where the page comes from.
@@ -187,6 +188,7 @@ pub(super) fn check_request<B>(
     peer: &Peer,
     request: &Request<B>,
     is_known: impl Fn(&str) -> bool,
+    allowed_origins: &[String],
 ) -> Result<(), BlockReason> {
     let headers = request.headers();
     let site = text(headers, SEC_FETCH_SITE);
@@ -215,6 +217,9 @@ pub(super) fn check_request<B>(
     };
     if !origin.is_empty()
         && !is_origin_of(&origin, &host)
+        && !allowed_origins
+            .iter()
+            .any(|allowed| allowed.eq_ignore_ascii_case(&origin))
         && !is_behind_proxy()
         && !is_web_socket_of_program(headers)
     {

@@ -22,7 +22,12 @@ fn check_version(peer: &Peer, version: Version, target: &str, headers: &str) -> 
         request = request.header(name, value);
     }
     let request = request.body(()).unwrap();
-    match check_request(peer, &request, |name| name == "server-1") {
+    match check_request(
+        peer,
+        &request,
+        |name| name == "server-1",
+        &["https://dashboard.example".to_owned()],
+    ) {
         Ok(()) => "ok".to_owned(),
         Err(refused) => refused.to_string(),
     }
@@ -229,5 +234,29 @@ fn only_a_web_socket_with_its_own_token_may_have_another_origin() {
             &format!("host: server-1, origin: http://localhost, {more}"),
         );
         assert_eq!(answer == "ok", is_answered, "{more}: {answer}");
+    }
+}
+
+#[test]
+fn an_allowed_origin_counts_only_exactly_and_lifts_no_other_check() {
+    for (headers, is_allowed) in [
+        ("origin: https://dashboard.example", true),
+        (
+            "origin: https://dashboard.example, sec-fetch-site: same-origin",
+            true,
+        ),
+        (
+            "origin: https://dashboard.example, sec-fetch-site: cross-site",
+            false,
+        ),
+        (
+            "origin: https://dashboard.example, host: dashboard.example",
+            false,
+        ),
+        ("origin: http://dashboard.example", false),
+        ("origin: https://dashboard.example:8443", false),
+        ("origin: https://dashboard.example.evil.example", false),
+    ] {
+        assert_eq!(check("127.0.0.1", REST, headers) == "ok", is_allowed, "{headers}");
     }
 }

@@ -216,7 +216,8 @@ impl Pods {
                 .pod
                 .spec
                 .as_ref()
-                .is_some_and(|spec| !spec.volumes.is_empty() || !spec.service_account_name.is_empty());
+                .is_some_and(|spec| !spec.volumes.is_empty())
+                || crate::pod::api_access::is_wanted(&record.pod);
             record.files_due |= has_files;
             if has_files || record.waits_for_something() {
                 to_advance.insert(Arc::clone(uid));

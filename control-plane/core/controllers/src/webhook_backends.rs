@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use bosun_core::admission::review;
+use bosun_core::admission::{default_account, review};
 use bosun_core::kinds::{controller_of, pod};
 use bosun_core::plan::Plan;
 use bosun_core::stamp::fingerprint;
 use bosun_core::state::{Change, Snapshot, Write};
-use bosun_proto::core_v1::{ConfigMap, Pod, Service};
+use bosun_proto::core_v1::{ConfigMap, Pod, PodSpec, Service};
 use bosun_proto::{Key, Kind, Object, Resource, Time};
 
 use crate::attempt;
@@ -62,7 +62,10 @@ pub fn is_replacement(snapshot: &Snapshot, object: &Object) -> bool {
     let known = || {
         let new = Pod::from_object(object)?;
         let specs = stored(snapshot)?.get(&controller_of(new.metadata())?.uid)?;
-        Some(serves_webhook(snapshot, new) && specs.contains(&spec_fingerprint(new)))
+        let is_recorded = |spec: &PodSpec| specs.contains(&spec_fingerprint(spec));
+        let spec = pod::spec(new);
+        let was_admitted = is_recorded(spec) || default_account::earlier_specs(spec).iter().any(is_recorded);
+        Some(was_admitted && serves_webhook(snapshot, new))
     };
     known().unwrap_or(false)
 }
@@ -115,7 +118,7 @@ fn add(snapshot: &Snapshot, record: &mut Record, pods: Vec<&Pod>) {
         }
         let (specs, spec) = (
             record.entry(owner.clone()).or_default(),
-            spec_fingerprint(backend),
+            spec_fingerprint(pod::spec(backend)),
         );
         if !specs.contains(&spec) {
             let all = std::iter::once(spec.as_str()).chain(specs.split_whitespace());
@@ -125,8 +128,8 @@ fn add(snapshot: &Snapshot, record: &mut Record, pods: Vec<&Pod>) {
 }
 
 /// Leaves out what the scheduler and the controllers set anew for each pod.
-fn spec_fingerprint(backend: &Pod) -> String {
-    let mut spec = pod::spec(backend).clone();
+fn spec_fingerprint(spec: &PodSpec) -> String {
+    let mut spec = spec.clone();
     spec.node_name.clear();
     for container in spec.containers.iter_mut().chain(&mut spec.init_containers) {
         container

@@ -1,18 +1,22 @@
-//! The ServiceAccount `default` that every namespace has, and which pods get its token without naming it.
+//! The ServiceAccount `default` that every namespace has, and what a new pod gets from its account.
 //!
-//! In Kubernetes, all pods do. Here somebody has to ask for it: released programs in pods choose their cluster by whether a token is
-//! there, and a token costs each short task a signature and a volume.
+//! In Kubernetes, a pod that names no account gets a token. Here somebody has to ask for it: released programs in pods choose their
+//! cluster by whether a token is there, and a token costs each short task a signature and a volume.
 
 use bosun_proto::core_v1::{Namespace, PodSpec, ServiceAccount};
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Kind, Object, Resource as _};
 
+use crate::kinds::pod::token_volume;
 use crate::plan::PLAN_OBJECTS_MAX;
 use crate::state::{Snapshot, Write};
 
 pub(super) const NAME: &str = "default";
 /// With the value `true` on the Namespace `kube-system`, all pods get a token unless they or their account refuse it.
 const TOKENS_ANNOTATION: &str = "bosun.dev/default-tokens";
+/// From this entry format on, a new pod's spec shows what it gets from its account. Older servers would pass the token's volume to
+/// agents, and would not let a manifest replace its pod.
+pub const ACCOUNT_IN_SPEC_FORMAT: u32 = 8;
 
 /// The next writes that give each namespace the account.
 pub fn writes(snapshot: &Snapshot) -> Vec<Write> {
@@ -34,11 +38,72 @@ pub fn writes(snapshot: &Snapshot) -> Vec<Write> {
     fitting.take(PLAN_OBJECTS_MAX).collect()
 }
 
-/// Names the account in a new pod that is to get its token. The pod decides, else the account, else the cluster.
+/// Gives a new pod the name of its account, the token's volume and the account's pull secrets. Idempotent.
 pub(super) fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) {
-    if !spec.service_account_name.is_empty() || !spec.service_account.is_empty() {
+    if names_none(spec) && wants_default_token(snapshot, namespace, spec) {
+        set_name(spec, NAME);
+    }
+    if snapshot.entry_format() < ACCOUNT_IN_SPEC_FORMAT {
         return;
     }
+    if names_none(spec) {
+        set_name(spec, NAME);
+        spec.automount_service_account_token = Some(false);
+    } else if spec.service_account_name.is_empty() {
+        spec.service_account_name.clone_from(&spec.service_account);
+    }
+    let account = snapshot.find::<ServiceAccount>(namespace, &spec.service_account_name);
+    let by_account = match account {
+        Some(account) => account.automount_service_account_token != Some(false),
+        // The leader is about to create `default`. Another account decides when it exists, and the pod needs no volume for that.
+        None => spec.service_account_name == NAME,
+    };
+    if spec.automount_service_account_token.unwrap_or(by_account) {
+        token_volume::add(spec);
+    } else {
+        // A webhook, or the author of a copied pod, may have refused the token.
+        token_volume::remove(spec);
+    }
+    if let Some(account) = account.filter(|_| spec.image_pull_secrets.is_empty()) {
+        spec.image_pull_secrets.clone_from(&account.image_pull_secrets);
+    }
+}
+
+/// Hides from mutating webhooks that [`resolve`] has withheld the token, so that a pod gets one if a webhook names its account.
+/// `asked` is the spec as its author wrote it.
+pub fn before_webhooks(asked: &PodSpec, spec: &mut PodSpec) {
+    if names_none(asked) {
+        spec.automount_service_account_token = asked.automount_service_account_token;
+    }
+}
+
+/// Takes back the name that [`resolve`] has filled in, which it would now take for a request for the token.
+pub fn after_webhooks(asked: &PodSpec, spec: &mut PodSpec) {
+    if names_none(asked) && spec.service_account_name == NAME {
+        set_name(spec, "");
+    }
+}
+
+/// The specs that the same template may have had before [`ACCOUNT_IN_SPEC_FORMAT`].
+pub fn earlier_specs(spec: &PodSpec) -> Vec<PodSpec> {
+    let mut spec = spec.clone();
+    token_volume::remove(&mut spec);
+    let mut specs = vec![spec.clone()];
+    if spec.service_account_name == NAME && spec.automount_service_account_token == Some(false) {
+        set_name(&mut spec, "");
+        specs.push(spec.clone());
+        spec.automount_service_account_token = None;
+        specs.push(spec);
+    }
+    for mut spec in specs.clone() {
+        spec.image_pull_secrets.clear();
+        specs.push(spec);
+    }
+    specs
+}
+
+/// Whether a pod that names no account gets a token. The pod decides, else the account, else the cluster.
+fn wants_default_token(snapshot: &Snapshot, namespace: &str, spec: &PodSpec) -> bool {
     let by_account = || {
         snapshot
             .find::<ServiceAccount>(namespace, NAME)?
@@ -48,12 +113,15 @@ pub(super) fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) 
         let settings = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE)?;
         Some(settings.metadata().annotations.get(TOKENS_ANNOTATION)? == "true")
     };
-    if spec
-        .automount_service_account_token
-        .or_else(by_account)
-        .or_else(by_cluster)
-        == Some(true)
-    {
-        (spec.service_account_name, spec.service_account) = (NAME.into(), NAME.into());
-    }
+    let by_pod = spec.automount_service_account_token;
+    by_pod.or_else(by_account).or_else(by_cluster) == Some(true)
+}
+
+fn names_none(spec: &PodSpec) -> bool {
+    spec.service_account_name.is_empty() && spec.service_account.is_empty()
+}
+
+fn set_name(spec: &mut PodSpec, name: &str) {
+    spec.service_account_name = name.into();
+    spec.service_account = name.into();
 }

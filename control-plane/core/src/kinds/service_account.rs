@@ -1,4 +1,4 @@
-//! ServiceAccounts: columns, and warnings about what pods do not get from their account.
+//! ServiceAccounts: defaults, columns and user names.
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{ObjectReference, ServiceAccount};
@@ -28,16 +28,6 @@ impl Rules for ServiceAccount {
                 ..ObjectReference::default()
             };
         }
-    }
-
-    fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if !self.image_pull_secrets.is_empty() {
-            let message =
-                "imagePullSecrets: is ignored: name these Secrets in spec.imagePullSecrets of each pod";
-            warnings.push(message.into());
-        }
-        warnings
     }
 
     const COLUMNS: &'static [Column] = &[Column::new("Secrets"), Column::new("Age")];

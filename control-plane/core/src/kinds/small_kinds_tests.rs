@@ -196,9 +196,7 @@ fn service_accounts() {
         &stored,
         "automountServiceAccountToken = true\nimagePullSecrets = [{\"name\":\"a\"}]",
     );
-    let warnings = warnings(&demanding);
-    assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].starts_with("imagePullSecrets:"), "{warnings:?}");
+    assert_eq!(warnings(&demanding), [""; 0]);
 }
 
 #[test]

@@ -80,6 +80,10 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
 fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
     let mut pod = pod.clone();
     pod::remove_assumed_ends(&mut pod);
+    // Checked first, because a change copies the shared spec.
+    if let Some(spec) = pod.spec.as_mut().filter(|spec| pod::token_volume::is_in(spec)) {
+        pod::token_volume::remove(spec);
+    }
     if pod_security::needs_isolation(snapshot, &pod.metadata().namespace) {
         pod.status.get_or_insert_default().conditions.push(PodCondition {
             r#type: NEEDS_ISOLATION.to_owned(),

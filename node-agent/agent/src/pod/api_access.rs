@@ -38,7 +38,7 @@ const ACCOUNT_WAIT: TimeDelta = TimeDelta::seconds(5);
 const ACCOUNT_CHECK: TimeDelta = TimeDelta::milliseconds(200);
 
 /// Whether programs in the pod may use the API, as far as the pod says. The servers know whether its ServiceAccount allows it.
-pub(super) fn is_wanted(pod: &Pod) -> bool {
+pub(crate) fn is_wanted(pod: &Pod) -> bool {
     let spec = pod.spec.as_ref();
     spec.is_some_and(|spec| {
         !spec.service_account_name.is_empty() && spec.automount_service_account_token != Some(false)

@@ -11,6 +11,7 @@ mod obstacle;
 mod output;
 mod settings;
 pub mod terms;
+pub mod token_volume;
 pub(crate) mod totals;
 mod unused_image;
 pub(super) mod validation;
@@ -68,10 +69,20 @@ impl Rules for Pod {
     fn keep_omitted(&mut self, stored: &Self) {
         let kept = spec(stored);
         let spec = self.spec.get_or_insert_default();
-        // Admission may have named the account `default`.
-        if kept.service_account_name == service_account_name(spec) && spec.service_account.is_empty() {
+        // Admission may have filled in the account `default`, and what the pod gets from its account.
+        if spec.service_account_name.is_empty()
+            && spec.service_account.is_empty()
+            && kept.service_account_name == service_account_name(spec)
+        {
             spec.service_account_name.clone_from(&kept.service_account_name);
+            if kept.automount_service_account_token == Some(false) {
+                spec.automount_service_account_token.get_or_insert(false);
+            }
         }
+        if spec.image_pull_secrets.is_empty() {
+            spec.image_pull_secrets.clone_from(&kept.image_pull_secrets);
+        }
+        token_volume::keep(kept, spec);
         spec.priority = spec.priority.or(kept.priority);
         if spec.preemption_policy.is_none() {
             spec.preemption_policy.clone_from(&kept.preemption_policy);

@@ -9,7 +9,7 @@ use bosun_proto::core_v1::{
 use bosun_proto::volumes::claims_of;
 use bosun_proto::{Key, Kind, Resource};
 
-use super::spec;
+use super::{spec, token_volume};
 
 /// The ConfigMaps and Secrets that the pod's environment, volumes and imagePullSecrets name, whether or not they
 /// exist.
@@ -28,19 +28,15 @@ pub fn settings_named_by(pod: &Pod) -> BTreeSet<Key> {
     for secret in &spec.image_pull_secrets {
         named.add_name(Kind::Secret, &secret.name);
     }
-    for source in spec
-        .volumes
-        .iter()
-        .filter_map(|volume| volume.volume_source.as_ref())
-    {
+    for source in token_volume::volumes_for_agent(spec).filter_map(|volume| volume.volume_source.as_ref()) {
         named.by_volume(source);
     }
     named.keys
 }
 
-/// The tokens in the projected volumes of a pod.
+/// The tokens in the projected volumes that the agent of a pod fills.
 pub fn projected_tokens(spec: &PodSpec) -> impl Iterator<Item = &ServiceAccountTokenProjection> {
-    let volumes = spec.volumes.iter();
+    let volumes = token_volume::volumes_for_agent(spec);
     let projected = volumes.filter_map(|volume| volume.volume_source.as_ref()?.projected.as_deref());
     let projections = projected.flat_map(|projected| &projected.sources);
     projections.filter_map(|projection| projection.service_account_token.as_ref())
@@ -55,8 +51,9 @@ pub fn claims_named_by(pod: &Pod) -> BTreeSet<Key> {
 }
 
 /// Whether programs in the pod can use the API without further settings: the pod names a ServiceAccount, and neither of the two
-/// forbids it. Kubernetes also gives a token to pods that name none.
+/// forbids it. A pod with the token's volume keeps its token if the account changes, as in Kubernetes.
 pub fn wants_api_access(spec: &PodSpec, account: Option<&ServiceAccount>) -> bool {
+    let account = account.filter(|_| !token_volume::is_in(spec));
     let by_account = account.and_then(|account| account.automount_service_account_token);
     let is_wanted = spec.automount_service_account_token.or(by_account);
     !spec.service_account_name.is_empty() && is_wanted != Some(false)

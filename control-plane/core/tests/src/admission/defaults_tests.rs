@@ -59,7 +59,14 @@ fn the_pod_or_else_the_account_or_else_the_cluster_asks_for_the_default_token() 
         let pods = fixture.pods();
         let accounts: Vec<&str> = pods
             .iter()
-            .map(|pod| pod::spec(pod).service_account_name.as_str())
+            .map(pod::spec)
+            .map(|spec| {
+                if pod::wants_api_access(spec, None) {
+                    spec.service_account_name.as_str()
+                } else {
+                    ""
+                }
+            })
             .collect();
         assert_eq!(accounts, [expected; 2], "{by_pod}, {by_account}, {by_cluster}");
     }

@@ -55,6 +55,7 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &garbage_collection::GarbageCollectionController,
     &images::LoadedImageController,
     &images::PrefetchController,
+    &images::PullSecretController,
     &job::JobController,
     &load_balancer::LoadBalancerController,
     &namespace::NamespaceController,

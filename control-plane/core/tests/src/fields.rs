@@ -42,6 +42,13 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "pull-secret-controller",
+        creates: &[],
+        removes: Some(&[]),
+        changes: &[(Some(Kind::Pod), &["spec.imagePullSecrets", "metadata.generation"])],
+        counts: false,
+    },
+    Rights {
         component: "job-controller",
         creates: &[Kind::Pod],
         removes: Some(&[Kind::Pod]),

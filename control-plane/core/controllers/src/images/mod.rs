@@ -1,7 +1,8 @@
-//! Chooses the nodes that have an image without running it. docs/design/image-distribution.md has the whole design.
+//! Chooses the nodes that have an image without running it (docs/design/image-distribution.md), and gives pods late pull secrets.
 
 mod loaded;
 mod prefetch;
+mod pull_secrets;
 
 use bosun_core::kinds::node;
 use bosun_core::state::Change;
@@ -10,6 +11,7 @@ use bosun_proto::{Object, Resource};
 
 pub(crate) use loaded::LoadedImageController;
 pub(crate) use prefetch::PrefetchController;
+pub(crate) use pull_secrets::PullSecretController;
 
 /// Whether a node with the built-in image runtime has come or gone, or suits other pods than before.
 fn changes_image_nodes(change: &Change) -> bool {

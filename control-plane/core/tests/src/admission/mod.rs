@@ -1,5 +1,6 @@
 //! Tests of admission.
 
+mod account_tests;
 mod admission_tests;
 mod binding_tests;
 mod defaults_tests;

@@ -3,14 +3,14 @@
 //!
 //! Decided once, when the pod is created. Later changes of the class do not affect it.
 
-use bosun_proto::core_v1::{Namespace, PodSpec};
+use bosun_proto::core_v1::{Namespace, PodSpec, ResourceQuota};
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scheduling_v1::PriorityClass;
 use bosun_proto::{Object, Resource};
 
 use crate::kinds::namespace::PRIORITY_SCOPE_ANNOTATION;
 use crate::kinds::priority_class::{self, NAMESPACES_ANNOTATION};
-use crate::kinds::template;
+use crate::kinds::{resource_quota, template};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
 
@@ -62,9 +62,14 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
 }
 
 fn not_for(namespace: &str, class: &PriorityClass) -> String {
+    let by_quota = if priority_class::is_built_in(&class.metadata().name) {
+        ", or give the namespace a ResourceQuota whose scopeSelector names the class"
+    } else {
+        ""
+    };
     format!(
         "PriorityClass \"{}\" is not for namespace \"{namespace}\": name another class, or have an administrator add the \
-         namespace to the class's annotation {NAMESPACES_ANNOTATION}",
+         namespace to the class's annotation {NAMESPACES_ANNOTATION}{by_quota}",
         class.metadata().name
     )
 }
@@ -92,7 +97,13 @@ pub fn without_class(snapshot: &Snapshot) -> Option<i32> {
 
 fn may_use(snapshot: &Snapshot, namespace: &str, class: &PriorityClass) -> bool {
     let is_built_in = priority_class::is_built_in(&class.metadata().name);
-    if is_built_in && namespace == SETTINGS_NAMESPACE {
+    let has_quota = || {
+        snapshot
+            .all::<ResourceQuota>(Some(namespace))
+            .flat_map(|quota| resource_quota::granted_classes(resource_quota::spec(quota)))
+            .any(|name| *name == class.metadata().name)
+    };
+    if is_built_in && (namespace == SETTINGS_NAMESPACE || has_quota()) {
         return true;
     }
     match priority_class::namespaces(class) {

@@ -1,12 +1,14 @@
 //! Nobody can give rights that they do not have: neither by writing a role, nor by binding one, nor by letting somebody in.
 
+use bosun_proto::core_v1::ResourceQuota;
 use bosun_proto::rbac_v1::PolicyRule;
-use bosun_proto::{Key, Kind, Object};
+use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::held_roles::{role_key, rules_of_role};
 use super::rule::{count_parts, covers, parts};
 use super::{AccessRequest, AccessTarget, AccessedObject, Subject, Verdict, decide, default_roles, rules_of};
 use crate::kinds::bindings::{GROUP, role_ref};
+use crate::kinds::resource_quota;
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
 
@@ -16,8 +18,8 @@ const PARTS_MAX: usize = 5_000;
 /// How many missing rights a message names.
 const NAMED_MAX: usize = 5;
 
-/// Refuses a write by which somebody would give rights that they do not have. Only those of roles, bindings, Users, Credentials
-/// and Invitations can do that.
+/// Refuses a write by which somebody would give rights that they do not have. Only those of roles, bindings, Users, Credentials,
+/// Invitations and ResourceQuotas can do that.
 ///
 /// `old` is the stored object of an update, and `new` the object after admission. Somebody who may `escalate` a role may write any
 /// rules into it, and somebody who may `bind` one may give it to anybody.
@@ -40,6 +42,9 @@ pub fn check_grant(
         Kind::User | Kind::Credential | Kind::Invitation => return check_identity(snapshot, subject, new),
         Kind::ValidatingAdmissionPolicy | Kind::ValidatingAdmissionPolicyBinding => {
             return super::policy_parameters::check_parameters(snapshot, subject, old, new);
+        }
+        Kind::ResourceQuota if !old.is_some_and(|old| old.spec_equal(new)) => {
+            return check_classes(snapshot, subject, new);
         }
         _ => return Ok(()),
     };
@@ -84,6 +89,34 @@ fn check_identity(snapshot: &Snapshot, subject: &Subject, new: &Object) -> Resul
         subject.name
     );
     Err(Refusal::Forbidden(new.key(), message))
+}
+
+/// A quota that opens a system PriorityClass needs the same right as the annotation on that class. Otherwise a team that manages its
+/// own quotas could preempt all other teams.
+fn check_classes(snapshot: &Snapshot, subject: &Subject, new: &Object) -> Result<(), Refusal> {
+    let Some(quota) = ResourceQuota::from_object(new) else {
+        return Ok(());
+    };
+    let info = Kind::PriorityClass.info();
+    for name in resource_quota::granted_classes(resource_quota::spec(quota)) {
+        let permission = AccessRequest {
+            verb: "update",
+            target: AccessTarget::Object(AccessedObject {
+                group: info.group,
+                resource: info.plural,
+                subresource: "",
+                namespace: "",
+                name,
+            }),
+        };
+        if decide(snapshot, subject, &permission) == Verdict::Denied {
+            let message = format!(
+                "spec.scopeSelector would let the namespace use PriorityClass {name:?}; ask an administrator who may update that class"
+            );
+            return Err(Refusal::Forbidden(new.key(), message));
+        }
+    }
+    Ok(())
 }
 
 /// Whether an update leaves everything as it is, except for what garbage collection and admission write.

@@ -11,7 +11,7 @@ use bosun_proto::core_v1::{ResourceQuota, ResourceQuotaSpec, ResourceQuotaStatus
 use bosun_proto::scalars::Time;
 
 pub(crate) use measure::Measure;
-pub(crate) use scopes::{covers, names_other_namespaces};
+pub(crate) use scopes::{covers, granted_classes, names_other_namespaces};
 
 use super::resource_names::{self, COUNTS, ONE, Quantities, nanos};
 use super::{Column, Rules, age};

@@ -3,7 +3,7 @@
 use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, ResourceQuotaSpec, ScopedResourceSelectorRequirement};
 
-use crate::kinds::{persistent_volume_claim, pod, resource_names};
+use crate::kinds::{persistent_volume_claim, pod, priority_class, resource_names};
 use crate::validation::check::Check;
 
 const SCOPES: [&str; 7] = [
@@ -24,6 +24,17 @@ pub(crate) fn covers(spec: &ResourceQuotaSpec, object: &Object) -> bool {
         && expressions(spec)
             .iter()
             .all(|term| is_in(object, &term.scope_name, &term.operator, &term.values))
+}
+
+/// The system PriorityClasses that a quota opens to its namespace. With a further scope, some pods of the class would have no limit,
+/// so such a quota opens none.
+pub(crate) fn granted_classes(spec: &ResourceQuotaSpec) -> impl Iterator<Item = &String> {
+    let is_by_class = spec.scopes.iter().all(|scope| scope == "PriorityClass");
+    let named: &[String] = match expressions(spec) {
+        [term] if is_by_class && term.scope_name == "PriorityClass" && term.operator == "In" => &term.values,
+        _ => &[],
+    };
+    named.iter().filter(|name| priority_class::is_built_in(name))
 }
 
 fn expressions(spec: &ResourceQuotaSpec) -> &[ScopedResourceSelectorRequirement] {

@@ -107,3 +107,34 @@ fn a_priority_is_no_way_around_a_default_class_that_never_preempts() {
          preemptionPolicy: Never}");
     assert_eq!(preempted(fixture, "a/high a/high b/0").unwrap(), "");
 }
+
+#[test]
+fn a_quota_that_names_a_system_class_opens_it_to_its_namespace() {
+    for (scopes, operator, pod, is_allowed) in [
+        ("", "In", "b/system-node-critical", true),
+        ("PriorityClass", "In", "b/system-node-critical", true),
+        ("", "In", "a/system-node-critical", false),
+        ("", "In", "b/system-cluster-critical", false),
+        ("", "In", "b/high", false),
+        ("", "NotIn", "b/system-node-critical", false),
+        ("Terminating", "In", "b/system-node-critical", false),
+    ] {
+        let mut fixture = cluster("namespace");
+        fixture.apply(&format!(
+            "
+apiVersion: v1
+kind: ResourceQuota
+metadata: {{name: q, namespace: b}}
+spec:
+  hard: {{pods: 1}}
+  scopes: [{scopes}]
+  scopeSelector: {{matchExpressions: [{{scopeName: PriorityClass, operator: {operator}, values: [high, system-node-critical]}}]}}
+"
+        ));
+        assert_eq!(
+            preempted(fixture, pod).is_ok(),
+            is_allowed,
+            "{scopes} {operator} {pod}"
+        );
+    }
+}

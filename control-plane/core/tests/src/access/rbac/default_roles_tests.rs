@@ -9,7 +9,7 @@ use bosun_proto::rbac_v1::{ClusterRole, RoleBinding};
 use bosun_proto::{Kind, Resource};
 
 use super::rbac_tests::{may, request, subject};
-use crate::Fixture;
+use crate::{Fixture, objects_from_yaml};
 
 /// What the default roles allow, for all resources, paths and calls of a server.
 const TABLE: &str = include_str!("../../../../../../tests/scripts/rights.table");
@@ -284,4 +284,36 @@ subjects: [{kind: User, name: kueue}]
             .is_empty()
     );
     assert_eq!(extension_authentication(&snapshot), []);
+}
+
+#[test]
+fn a_team_with_all_rights_in_its_namespace_cannot_give_itself_a_system_class() {
+    let mut fixture = fixture();
+    fixture.apply(
+        "
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: team}
+roleRef: {kind: ClusterRole, name: cluster-admin}
+subjects: [{kind: User, name: team}]
+",
+    );
+    let quota = |class: &str, pods: u32| {
+        let yaml = format!(
+            "{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q, namespace: default}}, spec: {{hard: {{pods: {pods}}}, \
+             scopeSelector: {{matchExpressions: [{{scopeName: PriorityClass, operator: In, values: [{class}]}}]}}}}}}"
+        );
+        objects_from_yaml(&yaml).unwrap().remove(0)
+    };
+    let granted = quota("system-node-critical", 1);
+    for (who, old, new, expected) in [
+        ("cluster-admin", None, granted.clone(), true),
+        ("team", None, granted.clone(), false),
+        ("team", None, quota("high", 1), true),
+        ("team", Some(&granted), granted.clone(), true),
+        ("team", Some(&granted), quota("system-node-critical", 2), false),
+    ] {
+        let checked = check_grant(&fixture.snapshot(), &subject(who), old, &new);
+        assert_eq!(checked.is_ok(), expected, "{who}: {new:?}");
+    }
 }

@@ -10,6 +10,7 @@ use bosun_proto::{Key, Kind, Object};
 use super::parameters::parameters;
 use crate::access::rbac::{self, AccessRequest, AccessTarget, AccessedObject, Subject, Verdict};
 use crate::admission::review::Request;
+use crate::admission::review::documents::shown;
 use crate::cel::{AccessCheck, Error, Scope, Type, Value, parse};
 use crate::state::Snapshot;
 
@@ -105,8 +106,11 @@ pub(super) fn judge(
 
 fn scope<'a>(snapshot: &Snapshot, request: &Request) -> Scope<'a> {
     let mut scope = Scope::default();
-    scope.set("object", Value::from_json(&request.object, &Type::Dyn));
-    scope.set("oldObject", Value::from_json(&request.old_object, &Type::Dyn));
+    scope.set("object", Value::from_json(&shown(&request.object), &Type::Dyn));
+    scope.set(
+        "oldObject",
+        Value::from_json(&shown(&request.old_object), &Type::Dyn),
+    );
     scope.set("request", Value::from_json(&request.attributes(), &Type::Dyn));
     let namespace = snapshot.get(&Key::new(Kind::Namespace, "", &request.namespace));
     scope.set(

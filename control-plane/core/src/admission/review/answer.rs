@@ -7,7 +7,7 @@ use bosun_proto::{Key, Kind, Object, request_size};
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::Webhook;
+use super::{Webhook, documents};
 use crate::admission::apply_operations;
 use crate::kinds;
 use crate::refusal::{Refusal, ReviewRefusal};
@@ -118,7 +118,7 @@ pub fn internal_error(why: &str) -> Refusal {
 }
 
 /// The document after a webhook's patch. A built-in object gets its defaults again, because the next webhook relies on them.
-pub fn patched(webhook: &Webhook<'_>, mut document: Value, patch: &[u8]) -> Result<Value, Refusal> {
+pub fn patched(webhook: &Webhook<'_>, document: Value, patch: &[u8]) -> Result<Value, Refusal> {
     // Webhooks in Go write an empty list like this.
     if patch.trim_ascii() == b"null" {
         return Ok(document);
@@ -129,17 +129,14 @@ pub fn patched(webhook: &Webhook<'_>, mut document: Value, patch: &[u8]) -> Resu
             webhook.name
         ))
     };
-    match apply_operations(
-        &mut document,
-        patch,
-        &Key::new(Kind::MutatingWebhookConfiguration, "", ""),
-    ) {
-        Ok(()) => {}
+    let key = Key::new(Kind::MutatingWebhookConfiguration, "", "");
+    let document = match documents::patched(&document, |changed| apply_operations(changed, patch, &key)) {
+        Ok(changed) => changed,
         Err(Refusal::Invalid(_, errors)) => {
             return Err(failed(errors.first().map_or("", |error| &error.message)));
         }
         Err(other) => return Err(failed(&other.to_string())),
-    }
+    };
     if document.to_string().len() > Answer::BYTES_MAX {
         return Err(failed(&format!(
             "the object would have more than {} bytes",

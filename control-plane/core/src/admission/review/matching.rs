@@ -175,6 +175,7 @@ fn narrowing(wanted: Option<&LabelSelector>) -> Option<selector::LabelSelector> 
 }
 
 fn labels(document: &Value) -> BTreeMap<String, String> {
+    let document = super::documents::shown(document);
     let all = document["metadata"]["labels"].as_object().into_iter().flatten();
     all.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
         .collect()

@@ -3,6 +3,7 @@
 
 mod answer;
 mod backends;
+pub(super) mod documents;
 mod matching;
 mod objects;
 mod request;

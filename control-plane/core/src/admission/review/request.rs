@@ -4,7 +4,7 @@ use bosun_proto::custom::split_api_version;
 use bosun_proto::{Key, Kind, Object};
 use serde_json::{Value, json};
 
-use super::Webhook;
+use super::{Webhook, documents};
 use crate::access::rbac::Subject;
 
 /// What a request does. A patch is an update.
@@ -163,8 +163,8 @@ impl Request {
     pub fn body(&self, webhook: &Webhook<'_>, uid: &str) -> String {
         let mut request = self.attributes();
         request["uid"] = uid.into();
-        request["object"] = self.object.clone();
-        request["oldObject"] = self.old_object.clone();
+        request["object"] = documents::shown(&self.object).into_owned();
+        request["oldObject"] = documents::shown(&self.old_object).into_owned();
         let version = webhook.review_version().unwrap_or_default();
         format!(
             r#"{{"apiVersion":"admission.k8s.io/{version}","kind":"AdmissionReview","request":{request}}}"#

@@ -1,6 +1,7 @@
 //! The ports on which programs of the machine listen. Source: the files of sockets in proc_net(5).
 
-use std::net::Ipv4Addr;
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use bosun_proto::network::{TCP, UDP};
 
@@ -12,17 +13,72 @@ pub const FILES: [(u32, &str); 4] = [
     (UDP, "/proc/net/udp6"),
 ];
 
-/// The ports in the lines of such a file on which other machines reach a program. The files of TCP begin with the listeners.
+/// ::ffff:0:0/96 as a little-endian kernel prints it. Java listens on an IPv4 address in this form.
+const IPV4_MAPPED: &str = "0000000000000000FFFF0000";
+
+/// The ports in the lines of such a file on which other machines reach a program.
 pub fn ports(protocol: u32, lines: impl Iterator<Item = impl AsRef<str>>) -> impl Iterator<Item = u16> {
+    let reached = sockets(protocol, lines).filter(|socket| !socket.ip().is_loopback());
+    reached.map(|socket| socket.port())
+}
+
+/// The sockets in such a file that take IPv4. The files of TCP begin with the listeners.
+pub(crate) fn sockets(
+    protocol: u32,
+    lines: impl Iterator<Item = impl AsRef<str>>,
+) -> impl Iterator<Item = SocketAddrV4> {
     const LISTEN: &str = "0A";
     let listeners = lines
         .skip(1)
         .take_while(move |line| protocol != TCP || line.as_ref().split_whitespace().nth(3) == Some(LISTEN));
     listeners.filter_map(|line| {
         let (address, port) = line.as_ref().split_whitespace().nth(1)?.split_once(':')?;
-        // Of IPv6 addresses, only the unspecified one and ::1 fit into 32 bits.
-        let ipv4 = Ipv4Addr::from(u32::from_str_radix(address, 16).ok()?.to_ne_bytes());
-        let is_reached = ipv4.is_unspecified() || (address.len() == 8 && !ipv4.is_loopback());
-        u16::from_str_radix(port, 16).ok().filter(|_| is_reached)
+        let (prefix, last) = address.split_at_checked(address.len().checked_sub(8)?)?;
+        let ipv4 = Ipv4Addr::from(u32::from_str_radix(last, 16).ok()?.to_ne_bytes());
+        let takes_ipv4 = matches!(prefix, "" | IPV4_MAPPED) || address.bytes().all(|digit| digit == b'0');
+        takes_ipv4.then_some(SocketAddrV4::new(ipv4, u16::from_str_radix(port, 16).ok()?))
     })
+}
+
+/// Whether a program listens at `socket`, and none takes connections to the same port of `gateway`.
+pub(crate) fn needs_redirect(
+    sockets: &BTreeSet<(u32, SocketAddrV4)>,
+    protocol: u32,
+    socket: SocketAddrV4,
+    gateway: Ipv4Addr,
+) -> bool {
+    let listens = |address| sockets.contains(&(protocol, SocketAddrV4::new(address, socket.port())));
+    listens(*socket.ip()) && !listens(gateway) && !listens(Ipv4Addr::UNSPECIFIED)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_port_that_is_closed_at_the_gateway_is_redirected() {
+        for (addresses, expected) in [
+            ("010200C0", true),
+            ("0000000000000000FFFF0000010200C0", true),
+            ("010200C0 0100007F", true),
+            ("010200C0 0100C00A", false),
+            ("010200C0 00000000", false),
+            ("010200C0 00000000000000000000000000000000", false),
+            ("B80D01200000000000000000010200C0", false),
+            ("0100007F", false),
+        ] {
+            let lines = ["heading"].into_iter().chain(addresses.split(' '));
+            let lines = lines.map(|address| format!("0: {address}:0050 0:0 0A"));
+            let found = sockets(TCP, lines).map(|socket| (TCP, socket)).collect();
+            let check = |protocol| {
+                needs_redirect(
+                    &found,
+                    protocol,
+                    "192.0.2.1:80".parse().unwrap(),
+                    [10, 192, 0, 1].into(),
+                )
+            };
+            assert_eq!((check(TCP), check(UDP)), (expected, false), "{addresses}");
+        }
+    }
 }

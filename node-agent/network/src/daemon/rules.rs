@@ -13,7 +13,7 @@ use bosun_proto::node::NetworkWarning;
 
 use super::closed_ports::LocalTarget;
 use super::{Setup, conntrack, firewall};
-use crate::endpoints::port_number;
+use crate::endpoints::{port_number, port_of};
 use crate::table::loader::{Loader, Refusal, Wanted};
 use crate::table::services::{self, Frontend, LocalFacts};
 use crate::table::{Layout, REMOVAL, host_ports, policies};
@@ -75,7 +75,8 @@ impl Rules {
         if !others.is_empty() {
             // First, because a transaction may have to be split.
             parts.splice(..0, self.policy_parts(view, layout));
-            let frontends = host_ports::frontends(view, layout.pod_cidr);
+            let mut frontends = host_ports::frontends(view, layout.pod_cidr);
+            frontends.extend(host_ports::redirects(&facts));
             parts.push(host_ports::wanted(&frontends));
             changed_frontends.push((host_ports::NAME.to_owned(), frontends));
         }
@@ -197,24 +198,58 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup, has_shared_chains: b
     let mut taken_ports: BTreeSet<_> = host_ports
         .filter_map(|port| Some((port.protocol, port_number(port.port)?)))
         .collect();
+    let gateway = gateway(layout.pod_cidr);
+    let backend_ports = backend_ports(view, gateway);
+    let mut sockets: BTreeSet<(u32, SocketAddrV4)> = BTreeSet::new();
     for (protocol, path) in listeners::FILES {
-        if node_ports.iter().any(|(wanted, _)| *wanted == protocol)
+        if node_ports
+            .union(&backend_ports)
+            .any(|(wanted, _)| *wanted == protocol)
             && let Ok(file) = File::open(path)
         {
             let lines = BufReader::new(file).lines().map_while(Result::ok);
-            taken_ports.extend(listeners::ports(protocol, lines).map(|port| (protocol, port)));
+            sockets.extend(listeners::sockets(protocol, lines).map(|socket| (protocol, socket)));
         }
     }
+    sockets.retain(|(_, socket)| !socket.ip().is_loopback());
+    let redirects = backend_ports.into_iter().filter_map(|(protocol, port)| {
+        let mut target: SocketAddrV4 = view.peer(&setup.node)?.endpoint.parse().ok()?;
+        target.set_port(port);
+        listeners::needs_redirect(&sockets, protocol, target, gateway)
+            .then_some(((protocol, SocketAddrV4::new(gateway, port)), target))
+    });
+    taken_ports.extend(
+        sockets
+            .iter()
+            .map(|(protocol, socket)| (*protocol, socket.port())),
+    );
     taken_ports.retain(|port| node_ports.contains(port));
     let paused = view.local_pods().filter(|pod| pod.paused);
     LocalFacts {
         node: setup.node.clone(),
-        gateway: gateway(layout.pod_cidr).to_bits(),
-        api: port_number(setup.api_port).map(|port| SocketAddrV4::new(gateway(layout.pod_cidr), port)),
+        gateway: gateway.to_bits(),
+        redirects: redirects.collect(),
+        api: port_number(setup.api_port).map(|port| SocketAddrV4::new(gateway, port)),
         paused: paused
             .map(|pod| (pod.namespace.clone(), pod.name.clone()))
             .collect(),
         taken_ports,
         has_shared_chains,
     }
+}
+
+/// The protocols and ports of all backends at this address.
+fn backend_ports(view: &View, address: Ipv4Addr) -> BTreeSet<(u32, u16)> {
+    let mut found = BTreeSet::new();
+    for service in view.services() {
+        for backend in service
+            .backends
+            .iter()
+            .filter(|backend| backend.address == address.to_bits())
+        {
+            let ports = service.ports.iter().enumerate();
+            found.extend(ports.filter_map(|(index, port)| Some((port.protocol, port_of(backend, index)?))));
+        }
+    }
+    found
 }

@@ -41,6 +41,7 @@ impl Layout {
                 set hairpins {{ type ipv4_addr . ipv4_addr; }}
                 map cluster-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
                 map node-ports {{ type inet_proto . inet_service : verdict; }}
+                map internal-node-ports {{ type inet_proto . inet_service : verdict; }}
                 map from-pods {{ type ipv4_addr : verdict; }}
                 map to-pods {{ type ipv4_addr : verdict; }}
                 {}
@@ -58,10 +59,15 @@ impl Layout {
         let (dns, node) = (self.ranges.dns_address(), gateway(own));
         format!(
             r#"chain host-ports {{ }}
+            chain to-node {{
+                ip saddr {own} meta l4proto . th dport vmap @internal-node-ports
+                fib saddr type local meta l4proto . th dport vmap @internal-node-ports
+                meta l4proto . th dport vmap @node-ports
+            }}
             chain services {{
                 ip daddr {dns} meta l4proto {{ tcp, udp }} th dport 53 dnat ip to {node}:{DNS_PORT}
                 ip daddr {services} ct mark set ct mark | {SERVICE_MARK} ip daddr . meta l4proto . th dport vmap @cluster-ips
-                ip daddr != 127.0.0.0/8 ip daddr != {own} fib daddr type local meta l4proto . th dport vmap @node-ports
+                ip daddr != 127.0.0.0/8 ip daddr != {own} fib daddr type local jump to-node
                 ip daddr != 127.0.0.0/8 fib daddr type local jump host-ports
             }}
             chain nat-prerouting {{ type nat hook prerouting priority -101; jump services; }}

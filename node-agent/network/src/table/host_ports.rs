@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use bosun_proto::network::Ipv4Net;
 
 use super::loader::Wanted;
-use super::services::Frontend;
+use super::services::{Frontend, LocalFacts};
 use super::{Item, Part};
 use crate::View;
 use crate::endpoints::port_number;
@@ -28,12 +28,25 @@ pub(crate) fn frontends(view: &View, pod_cidr: Ipv4Net) -> Vec<Frontend> {
                 protocol: mapping.protocol,
                 port: port_number(mapping.host_port)?,
                 backends: [SocketAddrV4::new(address?, port_number(mapping.port)?)].into(),
-                sources: None,
-                affinity_seconds: 0,
+                ..Frontend::default()
             })
         })
     });
     frontends.collect()
+}
+
+/// For connections that another node has translated, or that go to an endpoint directly.
+pub(crate) fn redirects(facts: &LocalFacts) -> impl Iterator<Item = Frontend> {
+    facts
+        .redirects
+        .iter()
+        .map(|((protocol, endpoint), target)| Frontend {
+            address: Some(*endpoint.ip()),
+            protocol: *protocol,
+            port: endpoint.port(),
+            backends: [*target].into(),
+            ..Frontend::default()
+        })
 }
 
 pub(crate) fn wanted(frontends: &[Frontend]) -> Wanted {

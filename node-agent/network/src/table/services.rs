@@ -1,6 +1,6 @@
 //! Where connections to a Service go, and the part of the table that sends them there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
@@ -22,6 +22,9 @@ pub(crate) struct LocalFacts {
     pub(crate) node: String,
     /// The address of its host processes.
     pub(crate) gateway: u32,
+    /// By protocol and endpoint: the backends that are listed at the gateway, but listen only on the node's address, which is the
+    /// `podIP` of a pod with `hostNetwork`.
+    pub(crate) redirects: BTreeMap<(u32, SocketAddrV4), SocketAddrV4>,
     /// Where the agent forwards to the API.
     pub(crate) api: Option<SocketAddrV4>,
     /// The namespaces and names of paused pods. The servers cannot withdraw them while they are away.
@@ -33,7 +36,7 @@ pub(crate) struct LocalFacts {
 }
 
 /// An address and port at which clients find a Service.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Frontend {
     /// `None` stands for all addresses of the node.
     pub(crate) address: Option<Ipv4Addr>,
@@ -44,6 +47,8 @@ pub(crate) struct Frontend {
     pub(crate) sources: Option<Arc<[Ipv4Net]>>,
     /// 0 without session affinity.
     pub(super) affinity_seconds: u32,
+    /// Only for the node and its pods. As with kube-proxy, `externalTrafficPolicy: Local` does not apply to them.
+    pub(super) is_internal: bool,
 }
 
 /// The frontends of a Service, and a warning for each one that the node cannot have.
@@ -85,29 +90,43 @@ pub(crate) fn frontends(
                 ));
                 continue;
             }
-            let usable = |backend: &NetworkBackend| {
-                can_answer(service, backend, facts) && (!only_local || backend.node == facts.node)
-            };
-            let backends = if is_api(service) {
-                facts.api.into_iter().collect()
-            } else {
-                choose(service, index, usable)
-                    .into_iter()
-                    .map(|(_, target)| target)
-                    .take(TARGETS_MAX)
-                    .collect()
-            };
-            frontends.push(Frontend {
+            let frontend = |is_internal: bool| Frontend {
                 address,
                 protocol,
                 port,
-                backends,
-                sources,
+                backends: targets(service, index, facts, only_local && !is_internal),
+                sources: sources.clone(),
                 affinity_seconds,
-            });
+                is_internal,
+            };
+            let variants = [false]
+                .into_iter()
+                .chain((only_local && address.is_none()).then_some(true));
+            frontends.extend(variants.map(frontend));
         }
     }
     (frontends, warnings)
+}
+
+/// Where connections to the port with this index go.
+fn targets(
+    service: &NetworkService,
+    index: usize,
+    facts: &LocalFacts,
+    only_local: bool,
+) -> BTreeSet<SocketAddrV4> {
+    if is_api(service) {
+        return facts.api.into_iter().collect();
+    }
+    let usable = |backend: &NetworkBackend| {
+        can_answer(service, backend, facts) && (!only_local || backend.node == facts.node)
+    };
+    let protocol = service.ports[index].protocol;
+    let chosen = choose(service, index, usable).into_iter().take(TARGETS_MAX);
+    // The kernel translates a destination only once.
+    chosen
+        .map(|(_, target)| *facts.redirects.get(&(protocol, target)).unwrap_or(&target))
+        .collect()
 }
 
 /// How many ports of the Service work, and the time of its session affinity.
@@ -184,6 +203,7 @@ pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
         } = frontend;
         let (map, key) = match address {
             Some(address) => ("cluster-ips", format!("{address} . {protocol} . {port}")),
+            None if frontend.is_internal => ("internal-node-ports", format!("{protocol} . {port}")),
             None => ("node-ports", format!("{protocol} . {port}")),
         };
         let chain = if address.is_some() && frontend.affinity_seconds == 0 && facts.has_shared_chains {
@@ -218,10 +238,13 @@ fn add_to_shared_chain(part: &mut Part, key: &str, frontend: &Frontend) -> Strin
 
 /// `sources` is the set of the clients that may connect.
 fn add_own_chain(part: &mut Part, key: &str, frontend: &Frontend, sources: Option<&str>) -> String {
-    let (name, affinity_seconds) = (
-        format!("service-{}", key.replace(" . ", "-")),
-        frontend.affinity_seconds,
-    );
+    let prefix = if frontend.is_internal {
+        "internal"
+    } else {
+        "service"
+    };
+    let name = format!("{prefix}-{}", key.replace(" . ", "-"));
+    let affinity_seconds = frontend.affinity_seconds;
     let mut rules = vec![format!("ct mark set ct mark | {SERVICE_MARK}")];
     rules.extend(sources.map(|set| format!("ip saddr != @{set} drop")));
     let mut choices = Vec::new();

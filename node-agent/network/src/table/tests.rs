@@ -50,7 +50,7 @@ fn a_change_touches_only_its_service_and_shared_chains_go_with_their_last_user()
 #[test]
 fn a_node_chooses_only_backends_that_can_answer() {
     type Change = fn(&mut NetworkService, &mut LocalFacts);
-    let cases: [(Change, &str); 9] = [
+    let cases: [(Change, &str); 10] = [
         (
             |service, facts| (service.ports[0].node_port, facts.taken_ports) = (2, [(TCP, 2)].into()),
             "[[1, 2]] 1",
@@ -76,7 +76,20 @@ fn a_node_chooses_only_backends_that_can_answer() {
             "[[1], [1]] 1",
         ),
         (|service, _| service.internal_local = true, "[[1], [1, 2]] 0"),
-        (|service, _| service.external_local = true, "[[1, 2], [1]] 0"),
+        (
+            |service, _| service.external_local = true,
+            "[[1, 2], [1], [1, 2]] 0",
+        ),
+        (
+            |_, facts| {
+                facts.redirects = [(
+                    (TCP, "10.192.0.2:1".parse().unwrap()),
+                    "192.0.2.1:7".parse().unwrap(),
+                )]
+                .into()
+            },
+            "[[2, 7], [2, 7]] 0",
+        ),
         (
             |_, facts| facts.paused = [("default".to_owned(), "p".to_owned())].into(),
             "[[2], [2]] 0",

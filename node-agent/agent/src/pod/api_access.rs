@@ -99,6 +99,7 @@ pub(super) fn files(pod: &Pod, node: &NodeFacts) -> Option<VolumeFiles> {
             name.to_owned(),
             VolumeFile {
                 mode: FILE_MODE,
+                owner: None,
                 data,
             },
         )

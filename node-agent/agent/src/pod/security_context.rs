@@ -125,6 +125,22 @@ pub(super) fn group_of_volumes(pod: &Pod, node: &NodeFacts) -> Option<u32> {
     u32::try_from(context.fs_group?).ok()
 }
 
+/// The `runAsUser` that all containers of the pod have, unless it is root: a program that starts as root may become any user.
+pub(super) fn only_user(pod: &Pod) -> Option<u32> {
+    let spec = pod.spec.as_deref()?;
+    let mut users = spec
+        .init_containers
+        .iter()
+        .chain(&spec.containers)
+        .map(|container| {
+            Contexts::new(pod, container).find(|own| own.run_as_user, |of_pod| of_pod.run_as_user)
+        });
+    let user = users.next()??;
+    u32::try_from(user)
+        .ok()
+        .filter(|_| user != 0 && users.all(|other| other == Some(user)))
+}
+
 /// Whether the containers of a pod have supplementary groups.
 pub(super) fn has_groups(spec: &PodSpec) -> bool {
     let context = spec.security_context.as_deref();

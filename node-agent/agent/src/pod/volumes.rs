@@ -14,16 +14,18 @@ use bytes::Bytes;
 use super::claimed_volumes::outside_source;
 use super::container_spec::SpecError;
 use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
-use super::security_context::group_of_volumes;
+use super::security_context::{group_of_volumes, only_user};
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
 use super::{NodeFacts, api_access, enforcement};
-use crate::volumes::files::{VolumeFile, VolumeFiles};
+use crate::volumes::files::{FileOwner, VolumeFile, VolumeFiles};
 
 /// The default mode of files. Source: Kubernetes.
 const FILE_MODE: i32 = 0o644;
 /// Added to the mode of files if the pod has an `fsGroup`. Source: the kubelet.
 const GROUP_READS: u32 = 0o440;
+/// The mode of a token that belongs to the pod's user. Source: the kubelet.
+const OWNED_TOKEN_MODE: u32 = 0o600;
 
 /// The most that the files of a pod's volumes may take together. A spec can name one large value thousands of times.
 const FILES_BYTES_MAX: usize = 256 << 20;
@@ -151,9 +153,23 @@ impl FileCollector<'_> {
         let uid = metadata.map(|metadata| metadata.uid.as_str()).unwrap_or_default();
         let seconds = token.expiration_seconds.unwrap_or_default();
         let found = self.node.settings.find_token(uid, &token.audience, seconds);
-        found
-            .cloned()
-            .map_or(Ok(()), |data| self.put(&token.path, mode, data))
+        let Some(data) = found.cloned() else {
+            return Ok(());
+        };
+        self.put(&token.path, mode, data)?;
+        if let Some(user) = only_user(self.pod).filter(|_| self.node.is_root)
+            && let Some(file) = self.files.get_mut(&token.path)
+        {
+            // An engine may map the container's user to another one, who then needs the usual permissions.
+            let shared = if self.node.has_images {
+                file.mode
+            } else {
+                self.group.map_or(0, |_| GROUP_READS)
+            };
+            let mode = OWNED_TOKEN_MODE | shared;
+            file.owner = Some(FileOwner { user, mode });
+        }
+        Ok(())
     }
 
     fn add(&mut self, selection: &Selection<'_>) -> Result<(), SpecError> {
@@ -215,7 +231,14 @@ impl FileCollector<'_> {
         }
         let of_group = self.group.map_or(0, |_| GROUP_READS);
         let mode = u32::try_from(mode).unwrap_or(0) & 0o777 | of_group;
-        self.files.insert(path.to_owned(), VolumeFile { mode, data });
+        self.files.insert(
+            path.to_owned(),
+            VolumeFile {
+                mode,
+                owner: None,
+                data,
+            },
+        );
         Ok(())
     }
 

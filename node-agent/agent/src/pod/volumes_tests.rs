@@ -168,6 +168,30 @@ fn a_token_that_does_not_exist_keeps_no_pod_from_starting() {
     assert_eq!(check(&token("other")).as_deref(), Ok(""));
 }
 
+#[test]
+fn a_token_belongs_to_the_only_user_of_its_pod() {
+    let check = |of_pod: &str, of_second: &str, node: &NodeFacts| {
+        let pod = pod(&format!(
+            r#"{{"metadata": {{"uid": "u"}}, "spec": {{"securityContext": {{{of_pod}}},
+            "containers": [{{"name": "a"}}, {{"name": "b", "securityContext": {{{of_second}}}}}],
+            "volumes": [{{"name": "v", "projected": {{"sources": [
+                {{"serviceAccountToken": {{"audience": "vault", "expirationSeconds": 600, "path": "t"}}}}]}}}}]}}}}"#
+        ));
+        let owner = files(&pod, node).unwrap()[0].files["t"].owner;
+        owner.map(|owner| (owner.user, owner.mode))
+    };
+    let [root, user, other] = [0, 7, 8].map(|id| format!(r#""runAsUser": {id}"#));
+    let mut node = knowing();
+    assert_eq!(check(&user, "", &node), Some((7, 0o600)));
+    assert_eq!(check(&user, &other, &node), None);
+    assert_eq!(check("", &user, &node), None);
+    assert_eq!(check(&root, "", &node), None);
+    node.has_images = true;
+    assert_eq!(check(&user, "", &node), Some((7, 0o644)));
+    node.is_root = false;
+    assert_eq!(check(&user, "", &node), None);
+}
+
 fn mounted(mount: &str) -> Result<Vec<Mount>, String> {
     let pod = pod(&format!(
         r#"{{"metadata": {{"name": "p", "namespace": "n"}}, "spec": {{"containers": [{{"name": "a", "volumeMounts": [{mount}]}}],

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bosun_host::{Disk, Host, OpenMode};
 use bosun_runtime::set_group;
 use bytes::Bytes;
-use rustix::fs::{Mode, chmod, symlink};
+use rustix::fs::{Mode, Uid, chmod, chown, symlink};
 use rustix::io::Errno;
 
 /// The link to the directory with the files.
@@ -33,8 +33,19 @@ pub struct VolumeFiles {
 pub struct VolumeFile {
     /// Its permissions.
     pub mode: u32,
+    /// Its owner, if that is not the agent's user.
+    pub owner: Option<FileOwner>,
     /// Its content, which may be secret.
     pub data: Bytes,
+}
+
+/// The user who gets a file. If the agent may not change the owner, the file keeps its usual permissions, and so stays readable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct FileOwner {
+    /// The user's ID.
+    pub user: u32,
+    /// The permissions of the file once the user owns it.
+    pub mode: u32,
 }
 
 impl std::fmt::Debug for VolumeFile {
@@ -86,7 +97,7 @@ impl VolumeWriter {
             let path = inside.join(path);
             disk.open(&path, OpenMode::CreateNew)?.write_at(0, &file.data)?;
             set_group(&path, volume.group)?;
-            chmod(&path, Mode::from_raw_mode(file.mode))?;
+            set_owner_and_mode(&path, file)?;
         }
         link(disk, &version, &directory.join(NEXT))?;
         disk.rename(&directory.join(NEXT), &directory.join(CURRENT))?;
@@ -109,6 +120,17 @@ impl VolumeWriter {
         }
         Ok(())
     }
+}
+
+fn set_owner_and_mode(path: &Path, file: &VolumeFile) -> io::Result<()> {
+    if let Some(owner) = file.owner {
+        // The mode comes first: changing it for another user's file needs CAP_FOWNER.
+        chmod(path, Mode::from_raw_mode(owner.mode))?;
+        if chown(path, Some(Uid::from_raw(owner.user)), None).is_ok() {
+            return Ok(());
+        }
+    }
+    Ok(chmod(path, Mode::from_raw_mode(file.mode))?)
 }
 
 /// What is in the directory of a volume: its files, and the first directories of their paths.
@@ -177,13 +199,14 @@ fn link(disk: &dyn Disk, to: &str, at: &Path) -> io::Result<()> {
 mod tests {
     #![expect(clippy::disallowed_methods, reason = "looks at the real files")]
 
-    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     use super::*;
 
     fn files(files: &[(&str, &str)]) -> VolumeFiles {
         let file = |data: &str| VolumeFile {
             mode: 0o640,
+            owner: None,
             data: data.to_owned().into(),
         };
         VolumeFiles {
@@ -220,6 +243,21 @@ mod tests {
         assert_eq!((read("a").as_str(), read("deep/b").as_str()), ("3", ""));
         let names = Host::system().disk.list(&volume).unwrap();
         assert_eq!(names.len(), 4, "{names:?}");
+    }
+
+    #[test]
+    fn a_file_is_private_only_if_its_user_owns_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let writer = VolumeWriter::new(Host::system(), directory.path());
+        let own = std::fs::metadata(directory.path()).unwrap().uid();
+        for (pod, user) in [("own", own), ("other", own + 1)] {
+            let mut volume = files(&[("a", "1")]);
+            volume.files.get_mut("a").unwrap().owner = Some(FileOwner { user, mode: 0o600 });
+            writer.write(pod, &[volume]).unwrap();
+            let found = std::fs::metadata(directory.path().join(format!("volumes/{pod}/v/a"))).unwrap();
+            let expected = if found.uid() == user { 0o600 } else { 0o640 };
+            assert_eq!(found.mode() & 0o777, expected, "{pod}");
+        }
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! What is wrong with one field of an object. The rules of the kinds find such errors, and a refusal lists them.
 
+/// Begins with the phrase of Kubernetes on which operators recreate an object.
+pub(crate) const IMMUTABLE: &str = "field is immutable and may not be changed";
+
 /// What is wrong with one field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {

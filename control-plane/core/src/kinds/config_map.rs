@@ -50,7 +50,7 @@ impl Rules for ConfigMap {
     }
 }
 
-const WAY_OUT: &str = "it is immutable: delete it and recreate it, or use another name";
+const WAY_OUT: &str = "delete it and recreate it, or use another name";
 
 /// Checks the keys, which become names of files and variables.
 pub(super) fn check_entries<'a>(check: &mut Check, field: &str, keys: impl Iterator<Item = &'a String>) {

@@ -41,12 +41,7 @@ impl Rules for Secret {
             let way_out = "delete the Secret and recreate it";
             check.unchanged("type", &old.r#type, &self.r#type, way_out);
             check_immutable(check, old.immutable, self.immutable, |check| {
-                check.unchanged(
-                    "data",
-                    &old.data,
-                    &self.data,
-                    "it is immutable: delete it and recreate it",
-                );
+                check.unchanged("data", &old.data, &self.data, "delete it and recreate it");
             });
         })
     }

@@ -3,7 +3,7 @@
 
 use bosun_proto::scalars::Quantity;
 
-use crate::field_error::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind, IMMUTABLE};
 
 /// At most this many errors are reported: more do not help.
 pub(crate) const ERRORS_MAX: usize = 50;
@@ -174,7 +174,7 @@ impl Check {
     /// The value may not differ from the stored one.
     pub(crate) fn unchanged<T: PartialEq>(&mut self, field: &str, old: &T, new: &T, way_out: &str) {
         if old != new {
-            self.forbidden(field, format!("may not be changed; {way_out}"));
+            self.forbidden(field, format!("{IMMUTABLE}; {way_out}"));
         }
     }
 }

@@ -4,6 +4,7 @@ use bosun_proto::batch_v1::{Job, JobSpec};
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 
 use super::{is_indexed, spec, status};
+use crate::field_error::IMMUTABLE;
 use crate::kinds::difference::first_difference;
 use crate::validation::check::Check;
 
@@ -47,7 +48,7 @@ fn check_completions(check: &mut Check, old: &JobSpec, new: &JobSpec) {
         } else {
             WAY_OUT
         };
-        check.forbidden("completions", format!("may not be changed; {way_out}"));
+        check.forbidden("completions", format!("{IMMUTABLE}; {way_out}"));
     }
 }
 
@@ -67,7 +68,7 @@ fn check_template(check: &mut Check, old_job: &Job, new: &JobSpec) {
     if let Some(field) = first_difference(old, &compared, PodTemplateSpec::to_json) {
         check.at("template", |check| {
             let message = format!(
-                "may not be changed (in a Job that is suspended and runs nothing, labels, annotations, nodeSelector, node \
+                "{IMMUTABLE} (in a Job that is suspended and runs nothing, labels, annotations, nodeSelector, node \
                  affinity, tolerations, schedulingGates and the containers' resources may); {WAY_OUT}"
             );
             check.forbidden(&field, message);

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 
-use bosun_core::admission::pod_template;
+use bosun_core::admission::{pod_template, review};
 use bosun_core::kinds::job::{self, gang};
 use bosun_core::kinds::{pod, stateful_set};
 use bosun_core::problems;
@@ -174,7 +174,7 @@ impl<'a> Demand<'a> {
     }
 }
 
-/// `None` if no quota limits the pods.
+/// `None` if no quota limits the pods, or only their review can tell.
 fn limit(
     snapshot: &Snapshot,
     owner: &ObjectMeta,
@@ -189,6 +189,12 @@ fn limit(
     let own = Demand::new(snapshot, snapshot.by_uid(&owner.uid)?, &sample, wanted)?;
     let together = own.together;
     if room.count < together {
+        // A webhook may lower the requests, so the owner must not wait for ever for room that its pods do not need.
+        if review::may_mutate(snapshot, Kind::Pod, namespace)
+            && (room.count_if_unused() < together || has_smaller_pod(snapshot, owner, &sample))
+        {
+            return None;
+        }
         return Some(Grant {
             count: 0,
             obstacle: Some(room.message(together)),
@@ -217,6 +223,20 @@ fn limit(
     Some(Grant {
         count,
         obstacle: Some(obstacle),
+    })
+}
+
+/// Whether the owner's first active pod takes less of some limit than `sample`.
+fn has_smaller_pod(snapshot: &Snapshot, owner: &ObjectMeta, sample: &Object) -> bool {
+    let first = snapshot
+        .controlled_by::<Pod>(&owner.uid)
+        .find(|found| pod::is_active(found));
+    first.is_some_and(|first| {
+        let taken = snapshot.quota_taken_by(&first.clone().into());
+        taken
+            .into_iter()
+            .zip(snapshot.quota_taken_by(sample))
+            .any(|(real, asked)| real < asked)
     })
 }
 

@@ -1,11 +1,10 @@
 //! Admission of new objects.
 
-use bosun_proto::core_v1::Pod;
-use bosun_proto::{Kind, Object, Resource};
+use bosun_proto::{Kind, Object};
 
 use super::{
-    Admitted, check_size, claims, custom, default_account, job_retry, limit_ranges, limits, missing_image,
-    network, pipeline, pipeline_retry, pod_security, priority, runtime_class, template_ports, warnings,
+    Admitted, built_in, check_size, custom, job_retry, limit_ranges, limits, missing_image, network,
+    pipeline, pipeline_retry, pod_security, priority, template_ports, warnings,
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
@@ -20,24 +19,8 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     reset_system_fields(&mut object)?;
     object = custom::prepared(snapshot, object)?;
     place_in_namespace(snapshot, &mut object)?;
-    let namespace = object.metadata().namespace.clone();
-    if let Some(pod) = Pod::from_object_mut(&mut object) {
-        default_account::resolve(snapshot, &namespace, pod.spec.get_or_insert_default());
-        let spec = pod.spec.get_or_insert_default();
-        let resolved = priority::resolve(snapshot, &namespace, spec)
-            .and_then(|()| runtime_class::resolve(snapshot, spec));
-        resolved.map_err(|reason| Refusal::Forbidden(object.key(), reason))?;
-    }
-    kinds::fill_defaults(&mut object);
-    if let Some(pod) = Pod::from_object_mut(&mut object) {
-        let (metadata, spec) = (
-            pod.metadata.get_or_insert_default(),
-            pod.spec.get_or_insert_default(),
-        );
-        limit_ranges::fill_defaults(snapshot, &namespace, metadata, spec);
-    }
+    built_in::mutate(snapshot, &mut object)?;
     template_ports::fill_for_older_servers(snapshot, &mut object);
-    claims::choose_class(snapshot, &mut object);
     stamp.complete(&mut object);
     let wrong_metadata = metadata::validate(&object);
     if !wrong_metadata.is_empty() {

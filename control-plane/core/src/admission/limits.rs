@@ -4,7 +4,7 @@
 use bosun_proto::core_v1::{Pod, ResourceQuota};
 use bosun_proto::{Kind, Object, Resource};
 
-use super::limit_ranges;
+use super::{limit_ranges, review};
 use crate::kinds::resource_quota::{self, Measure};
 use crate::kinds::{persistent_volume_claim, pod};
 use crate::refusal::Refusal;
@@ -41,7 +41,7 @@ pub(super) fn check(snapshot: &Snapshot, stored: Option<&Object>, object: &Objec
 }
 
 /// Why a controller cannot carry out these writes: a review has refused one, a new claim is out of range, or a quota has no room. The
-/// templates of new pods have been admitted.
+/// templates of new pods have been admitted. Pods and claims that a webhook may still change are checked in their review instead.
 pub fn obstacle<'a>(
     snapshot: &'a Snapshot,
     writes: impl Iterator<Item = &'a Write> + Clone,
@@ -57,10 +57,19 @@ pub fn obstacle<'a>(
         };
         limit_ranges::violation(snapshot, claim)
     };
+    // Most plans pass, and then no webhook has to be matched.
     writes
         .clone()
         .find_map(of_claim)
-        .or_else(|| snapshot.exceeded_quota(writes))
+        .or_else(|| snapshot.exceeded_quota(writes.clone()))?;
+    let settled = writes.filter(|write| {
+        let is_sized = write.creates(Kind::Pod) || write.creates(Kind::PersistentVolumeClaim);
+        !is_sized || !review::may_mutate(snapshot, write.kind(), &write.key().namespace)
+    });
+    settled
+        .clone()
+        .find_map(of_claim)
+        .or_else(|| snapshot.exceeded_quota(settled))
 }
 
 /// Why a new object is refused however much room the quotas have.

@@ -5,6 +5,7 @@
 //! conflict.
 
 mod binding;
+mod built_in;
 mod claims;
 mod create;
 pub mod csi_report;

@@ -1,11 +1,11 @@
-//! Admission of the pods that controllers create. They do not come as requests, so their template is admitted instead,
-//! once for all pods of a decision.
+//! Admission of the pods that controllers create. All pods of a decision get the same result, so their template is admitted once.
+//! Where a mutating webhook may change them, the checks wait for its answer: see [`review::check_created`].
 
-use bosun_proto::Object;
 use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::scalars::Time;
+use bosun_proto::{Kind, Object};
 
-use super::{default_account, limit_ranges, limits, pod_security, priority, runtime_class};
+use super::{built_in, limit_ranges, limits, pod_security, review};
 use crate::kinds::{self, pod};
 use crate::state::Snapshot;
 
@@ -15,7 +15,7 @@ pub const REFUSED_SECONDS: i64 = 10;
 /// The template with the priority and all defaults of pods, so that the new pods can share the spec in memory.
 ///
 /// # Errors
-/// Why the pods cannot be created, for people: see [`priority::resolve`], and the Pod Security level and the limits of the namespace.
+/// Why the pods cannot be created, for people: because of their classes, or the Pod Security level or limits of the namespace.
 pub fn admit(
     snapshot: &Snapshot,
     namespace: &str,
@@ -24,34 +24,48 @@ pub fn admit(
     if let Some(limit) = snapshot.pod_creation_limit().filter(|limit| limit.count == 0) {
         return Err(limit.reason.clone());
     }
-    let mut template = template.clone();
-    let spec = template.spec.get_or_insert_default();
-    default_account::resolve(snapshot, namespace, spec);
-    priority::resolve(snapshot, namespace, spec)?;
-    runtime_class::resolve(snapshot, spec)?;
-    pod::fill_spec(spec);
-    let refused = pod_security::why_refused(snapshot, namespace, template.metadata.as_ref(), spec);
-    match refused.or_else(|| apply_limits(snapshot, namespace, &mut template)) {
-        Some(reason) => Err(format!("pods are forbidden: {reason}")),
-        None => Ok(template),
+    let mut admitted = template.clone();
+    let metadata = admitted.metadata.get_or_insert_default();
+    built_in::mutate_pod(
+        snapshot,
+        namespace,
+        metadata,
+        admitted.spec.get_or_insert_default(),
+    )?;
+    match why_refused(snapshot, namespace, template, &admitted) {
+        Some(reason) if !review::may_mutate(snapshot, Kind::Pod, namespace) => {
+            Err(format!("pods are forbidden: {reason}"))
+        }
+        Some(_) | None => Ok(admitted),
     }
 }
 
-/// Adds the defaults of LimitRanges, and says why the pods are refused.
-fn apply_limits(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) -> Option<String> {
-    if !limits::exist(snapshot, namespace) {
-        return None;
-    }
-    // The template may have errors that an older release has accepted.
-    let before = kinds::validate(&sample(namespace, template), snapshot.time_zones());
-    let (metadata, spec) = (
-        template.metadata.get_or_insert_default(),
-        template.spec.get_or_insert_default(),
+/// Why the namespace refuses a pod after all mutations. `asked` is the owner's template.
+pub(super) fn why_refused(
+    snapshot: &Snapshot,
+    namespace: &str,
+    asked: &PodTemplateSpec,
+    mutated: &PodTemplateSpec,
+) -> Option<String> {
+    let insecure = pod_security::why_refused(
+        snapshot,
+        namespace,
+        mutated.metadata.as_ref(),
+        mutated.spec.as_deref()?,
     );
-    limit_ranges::fill_defaults(snapshot, namespace, metadata, spec);
-    let pod = sample(namespace, template);
+    if insecure.is_some() || !limits::exist(snapshot, namespace) {
+        return insecure;
+    }
+    let pod = sample(namespace, mutated);
     let mut wrong = kinds::validate(&pod, snapshot.time_zones());
-    wrong.retain(|error| !before.contains(error));
+    // The defaults of a LimitRange can make resources invalid. The template's own errors were accepted by an older release.
+    wrong.retain(|error| error.field.contains(".resources"));
+    if !wrong.is_empty() {
+        let mut plain = sample(namespace, asked);
+        kinds::fill_defaults(&mut plain);
+        let accepted = kinds::validate(&plain, snapshot.time_zones());
+        wrong.retain(|error| !accepted.contains(error));
+    }
     limit_ranges::blame_defaults(pod.metadata(), &mut wrong);
     wrong
         .first()

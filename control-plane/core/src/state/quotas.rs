@@ -106,6 +106,11 @@ impl QuotaRoom<'_> {
         &self.quota.name
     }
 
+    /// The number of copies if nothing else used the quota.
+    pub fn count_if_unused(&self) -> usize {
+        usize::try_from(self.quota.limits[self.place].hard / self.each).unwrap_or(usize::MAX)
+    }
+
     /// Says that so many copies do not fit. The text does not change with the usage.
     pub fn message(&self, copies: usize) -> String {
         let requested = self

@@ -102,6 +102,7 @@ impl<'a> Review<'a> {
             object = review::readmit(self.snapshot, &object, changed, now)?;
             request.object = object.to_json();
         }
+        review::check_created(self.snapshot, &object)?;
         self.validate(request, on_failure).await?;
         Ok(object)
     }

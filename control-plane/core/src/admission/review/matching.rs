@@ -9,10 +9,10 @@ use bosun_proto::admissionregistration_v1::{
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::custom::split_api_version;
 use bosun_proto::meta_v1::LabelSelector;
-use bosun_proto::{Resource, selector};
+use bosun_proto::{Key, Kind, Resource, selector};
 use serde_json::Value;
 
-use super::{Request, Webhook, webhooks};
+use super::{Operation, Request, Webhook, webhooks};
 use crate::kinds::custom_resource_definition::Version;
 use crate::state::Snapshot;
 
@@ -34,6 +34,20 @@ pub fn concerns(snapshot: &Snapshot, request: &Request) -> bool {
     };
     request.group() != OWN_GROUP
         && (webhooks(snapshot).iter().any(by_webhook) || !policy_versions(snapshot, request).is_empty())
+}
+
+/// Whether a mutating webhook has a rule for new objects of this kind in the namespace. If so, all of them are reviewed.
+pub fn may_mutate(snapshot: &Snapshot, kind: Kind, namespace: &str) -> bool {
+    if snapshot.count(Kind::MutatingWebhookConfiguration) == 0 {
+        return false;
+    }
+    let key = Key::new(kind, namespace, "");
+    let request = Request::named(Operation::Create, &key, kind.api_version(), kind.info().plural);
+    webhooks(snapshot).iter().any(|webhook| {
+        webhook.is_mutating()
+            && request.version_by_rules(snapshot, webhook).is_some()
+            && request.is_in(snapshot, webhook.namespace_selector)
+    })
 }
 
 /// The versions in which the rules of policies match the request.

@@ -13,8 +13,8 @@ use bosun_proto::Kind;
 pub use answer::{Answer, internal_error, patched};
 pub(super) use answer::{MESSAGE_BYTES_MAX, WARNING_BYTES_MAX};
 pub use backends::{may_change_answers, ready_backends, webhook_services};
-pub use matching::{concerns, policy_versions};
-pub use objects::{candidate, read_changed, readmit};
+pub use matching::{concerns, may_mutate, policy_versions};
+pub use objects::{candidate, check_created, read_changed, readmit};
 pub use request::{Operation, Request};
 
 pub use crate::kinds::admission_webhook::Webhook;

@@ -5,9 +5,7 @@ use bosun_proto::{Object, Resource, Time};
 use serde_json::Value;
 
 use super::internal_error;
-use crate::admission::{
-    check_size, custom, default_account, limit_ranges, limits, pod_template, priority, request_key,
-};
+use crate::admission::{built_in, check_size, custom, limits, pod_template, request_key};
 use crate::kinds::{self, metadata, named_node, pod};
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
@@ -31,20 +29,10 @@ pub fn candidate(snapshot: &Snapshot, stored: Option<&Object>, object: Object) -
     object.metadata_mut().namespace = key.namespace.to_string();
     if let Some(stored) = stored {
         kinds::keep_omitted(stored, &mut object);
-    } else if let Some(new) = Pod::from_object_mut(&mut object) {
-        let spec = new.spec.get_or_insert_default();
-        priority::resolve(snapshot, &key.namespace, spec)
-            .map_err(|why| Refusal::Forbidden(key.clone(), why))?;
-        default_account::resolve(snapshot, &key.namespace, spec);
-        pod::fill_spec(spec);
-        limit_ranges::fill_defaults(
-            snapshot,
-            &key.namespace,
-            new.metadata.get_or_insert_default(),
-            spec,
-        );
+        kinds::fill_defaults(&mut object);
+    } else {
+        built_in::mutate(snapshot, &mut object)?;
     }
-    kinds::fill_defaults(&mut object);
     Ok(object)
 }
 
@@ -68,7 +56,7 @@ pub fn read_changed(original: &Object, document: Value) -> Result<Object, Refusa
     Ok(changed)
 }
 
-/// Admits a new object of a controller again, after webhooks have changed it.
+/// Completes and validates a new object of a controller again, after webhooks have changed it.
 pub fn readmit(
     snapshot: &Snapshot,
     original: &Object,
@@ -87,13 +75,8 @@ pub fn readmit(
     let kept = changed.metadata_mut();
     (kept.labels, kept.annotations) = (asked.labels, asked.annotations);
     (kept.finalizers, kept.owner_references) = (asked.finalizers, asked.owner_references);
-    if let Some(new) = Pod::from_object_mut(&mut changed) {
-        let template = PodTemplateSpec {
-            metadata: new.metadata.take(),
-            spec: new.spec.take(),
-        };
-        let admitted = pod_template::admit(snapshot, &key.namespace, &template).map_err(forbidden)?;
-        (new.metadata, new.spec) = (admitted.metadata, admitted.spec);
+    if matches!(changed, Object::Pod(_)) {
+        built_in::mutate(snapshot, &mut changed)?;
         kinds::prepare_create(&mut changed, now);
     }
     check_size(&changed)?;
@@ -110,7 +93,24 @@ pub fn readmit(
     if !wrong.is_empty() {
         return Err(Refusal::Invalid(original.key(), wrong));
     }
-    limits::violation(snapshot, &changed).map_or(Ok(changed), |why| Err(forbidden(why)))
+    Ok(changed)
+}
+
+/// Compares a controller's new object with the Pod Security level and the limits of its namespace, after the mutating webhooks.
+pub fn check_created(snapshot: &Snapshot, object: &Object) -> Result<(), Refusal> {
+    let refused = if let Some(new) = Pod::from_object(object) {
+        let namespace = &object.metadata().namespace;
+        let mutated = PodTemplateSpec {
+            metadata: new.metadata.clone(),
+            spec: new.spec.clone(),
+        };
+        let owner = kinds::controller_of(object.metadata()).and_then(|owner| snapshot.by_uid(&owner.uid));
+        let asked = owner.and_then(kinds::template).unwrap_or(&mutated);
+        pod_template::why_refused(snapshot, namespace, asked, &mutated)
+    } else {
+        limits::violation(snapshot, object)
+    };
+    refused.map_or(Ok(()), |why| Err(Refusal::Forbidden(object.key(), why)))
 }
 
 /// A change after which the controller would not find the object, and so create another without end.

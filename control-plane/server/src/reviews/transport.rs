@@ -20,10 +20,6 @@ use crate::shared_value::SharedValue;
 /// The most concurrent calls to one webhook. Others wait. Their timeout begins afterwards, so that a burst of requests does not get
 /// past a webhook with `failurePolicy: Ignore`.
 const CALLS_MAX: usize = 32;
-/// After a timeout, only so many concurrent calls get their full time, until the webhook answers again.
-const PROBES_MAX: usize = 4;
-/// The time that the other calls get. It is not zero, because the webhook may hang only on one team's objects.
-const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 /// With more addresses than this, the idle ones are forgotten.
 const ADDRESSES_MAX: usize = 1_024;
 
@@ -55,8 +51,6 @@ struct Parts {
 
 struct Address {
     calls: Semaphore,
-    probes: Semaphore,
-    hangs: AtomicBool,
     fails: AtomicBool,
 }
 
@@ -111,21 +105,7 @@ impl Transport {
             };
             let address = self.address(&call.url, &config.ca_bundle);
             let _permit = address.calls.acquire().await;
-            let probe = address
-                .hangs
-                .load(Ordering::Relaxed)
-                .then(|| address.probes.try_acquire());
-            let timeout = if matches!(probe, Some(Err(_))) {
-                SHORT_TIMEOUT
-            } else {
-                timeout
-            };
-            let ended = tokio::time::timeout(timeout, self.send(config, &call)).await;
-            // A short timeout proves nothing, and must not undo the success of a probe.
-            if ended.is_ok() || timeout != SHORT_TIMEOUT {
-                address.hangs.store(ended.is_err(), Ordering::Relaxed);
-            }
-            let result = match ended {
+            let result = match tokio::time::timeout(timeout, self.send(config, &call)).await {
                 Ok(result) => result.map_err(|why| CallError::Failed(call.url, why)),
                 Err(_) => Err(CallError::Timeout(call.url)),
             };
@@ -156,8 +136,6 @@ impl Transport {
             .or_insert_with(|| {
                 Arc::new(Address {
                     calls: Semaphore::new(CALLS_MAX),
-                    probes: Semaphore::new(PROBES_MAX),
-                    hangs: AtomicBool::new(false),
                     fails: AtomicBool::new(false),
                 })
             });

@@ -36,6 +36,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// 8: containers of finished pods have assumed ends, which older programs would take for real ones.
 /// The status of Notifications has outages.
 /// CSINodes and VolumeAttachments.
+/// Tokens have a public key, and may end with a Secret.
 /// New pods have the volume of their token, which servers must not pass to agents.
 pub const ENTRY_FORMAT: u32 = 8;
 

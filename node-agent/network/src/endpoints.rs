@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use bosun_proto::network::API_SERVICE;
+use bosun_proto::Kind;
+use bosun_proto::network::{API_SERVICE, record_key};
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
 /// The backends for the port with this index, among those that are `usable`, each with its address and port. If none is ready,
@@ -38,6 +39,11 @@ pub(crate) fn hostname(backend: &NetworkBackend) -> String {
         return Ipv4Addr::from(backend.address).to_string().replace('.', "-");
     }
     backend.hostname.clone()
+}
+
+/// The key of the record about the API's Service.
+pub(crate) fn api_key() -> String {
+    record_key(Kind::Service, API_SERVICE.0, API_SERVICE.1)
 }
 
 pub(crate) fn is_api(service: &NetworkService) -> bool {

@@ -13,7 +13,7 @@ use bosun_proto::node::NetworkWarning;
 
 use super::closed_ports::LocalTarget;
 use super::{Setup, conntrack, firewall};
-use crate::endpoints::{port_number, port_of};
+use crate::endpoints::{api_key, port_number, port_of};
 use crate::table::loader::{Loader, Refusal, Wanted};
 use crate::table::services::{self, Frontend, LocalFacts};
 use crate::table::{Layout, REMOVAL, host_ports, policies};
@@ -72,9 +72,9 @@ impl Rules {
             replace(&mut self.warnings, &key, warnings);
             changed_frontends.push((key, frontends));
         }
-        if !others.is_empty() {
+        if !others.is_empty() || changed.contains(&api_key()) {
             // First, because a transaction may have to be split.
-            parts.splice(..0, self.policy_parts(view, layout));
+            parts.splice(..0, self.policy_parts(view, layout, &facts));
             let mut frontends = host_ports::frontends(view, layout.pod_cidr);
             frontends.extend(host_ports::redirects(&facts));
             parts.push(host_ports::wanted(&frontends));
@@ -149,8 +149,8 @@ impl Rules {
     }
 
     /// The parts with policies, and an empty one for each namespace whose last pod has left the node.
-    fn policy_parts(&mut self, view: &View, layout: &Layout) -> Vec<Wanted> {
-        let (mut parts, warnings) = policies::parts(view, layout.pod_cidr);
+    fn policy_parts(&mut self, view: &View, layout: &Layout, facts: &LocalFacts) -> Vec<Wanted> {
+        let (mut parts, warnings) = policies::parts(view, layout.pod_cidr, facts.api);
         replace(&mut self.warnings, "policies", warnings);
         let names = parts.iter().map(|part| part.name.clone()).collect();
         let before = std::mem::replace(&mut self.policy_parts, names);

@@ -3,6 +3,7 @@
 //! [`base`] is the part that never changes. Each Service adds a [`Part`], and the policies of each namespace add one. Their
 //! names and rules are made of numbers and addresses only, so no text of a user reaches a script.
 
+mod api_egress;
 mod base;
 pub(crate) mod host_ports;
 pub(crate) mod loader;

@@ -5,7 +5,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use bosun_proto::network::{Ipv4Net, protocol_number, record_key};
 use bosun_proto::networking_v1::{IpBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort};
@@ -15,8 +15,9 @@ use bosun_proto::{Kind, Resource, meta_v1};
 use prost::Message;
 
 use super::loader::Wanted;
-use super::{Item, Part, RANGES_MAX, add_ranges, name_by_content};
+use super::{Item, Part, RANGES_MAX, add_ranges, api_egress, name_by_content};
 use crate::View;
+use crate::endpoints::api_key;
 
 /// The most peers times ports for one pod and direction. More would keep the node from following changes.
 const RULES_MAX: usize = 1_000;
@@ -42,12 +43,16 @@ pub fn selects(policy: &NetworkPolicy, labels: &BTreeMap<String, String>) -> boo
 }
 
 /// The part for each namespace with a pod on this node, and a warning for each rule that is left out. The pods of a refused part
-/// are closed.
-pub(crate) fn parts(view: &View, pod_cidr: Ipv4Net) -> (Vec<Wanted>, Vec<NetworkWarning>) {
+/// are closed. `api_proxy` is where the agent forwards to the API.
+pub(crate) fn parts(
+    view: &View,
+    pod_cidr: Ipv4Net,
+    api_proxy: Option<SocketAddrV4>,
+) -> (Vec<Wanted>, Vec<NetworkWarning>) {
     let mut builders = BTreeMap::new();
     for pod in view.local_pods() {
         if let Some(address) = address_of(pod).filter(|address| pod_cidr.contains(address)) {
-            let new = || Builder::new(view, pod_cidr, &pod.namespace);
+            let new = || Builder::new(view, pod_cidr, api_proxy, &pod.namespace);
             let builder = builders.entry(&pod.namespace).or_insert_with(new);
             builder.add_chain(pod, address, Direction::Ingress);
             builder.add_chain(pod, address, Direction::Egress);
@@ -61,6 +66,7 @@ pub(crate) fn parts(view: &View, pod_cidr: Ipv4Net) -> (Vec<Wanted>, Vec<Network
 struct Builder<'a> {
     view: &'a View,
     pod_cidr: Ipv4Net,
+    api_proxy: Option<SocketAddrV4>,
     namespace: &'a str,
     part: Part,
     /// Drops all that the part would filter.
@@ -77,10 +83,11 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    fn new(view: &'a View, pod_cidr: Ipv4Net, namespace: &'a str) -> Self {
+    fn new(view: &'a View, pod_cidr: Ipv4Net, api_proxy: Option<SocketAddrV4>, namespace: &'a str) -> Self {
         Self {
             view,
             pod_cidr,
+            api_proxy,
             namespace,
             part: Part::new(),
             closed: Part::new(),
@@ -124,6 +131,10 @@ impl<'a> Builder<'a> {
             Direction::Ingress => ("to-pods", "ip saddr"),
             Direction::Egress => ("from-pods", "ip daddr"),
         };
+        let api_line = match direction {
+            Direction::Ingress => None,
+            Direction::Egress => rules.iter().flatten().find_map(|rule| self.api_line(rule)),
+        };
         let mut lines = Vec::new();
         for rule in rules.into_iter().flatten() {
             if lines.len() + rule.peers.len().max(1) * rule.ports.len().max(1) > RULES_MAX {
@@ -140,10 +151,18 @@ impl<'a> Builder<'a> {
                 lines.extend(ports.iter().map(|port| format!("{peer} {port} return")));
             }
         }
+        lines.extend(api_line);
         let element = Item::element(map, address.to_string());
         self.closed.insert(element.clone(), ": drop".to_owned());
         let verdict = self.add_rules(first, lines);
         self.part.insert(element, format!(": {verdict}"));
+    }
+
+    /// The line that allows the node's API proxy, if this egress rule allows the API.
+    fn api_line(&self, rule: &Rule<'_>) -> Option<String> {
+        let proxy = self.api_proxy?;
+        api_egress::covers(self.view.service(&api_key())?, rule.peers, rule.ports)
+            .then(|| format!("ip daddr {} tcp dport {} return", proxy.ip(), proxy.port()))
     }
 
     /// Returns the verdict that leads to a chain with these rules.

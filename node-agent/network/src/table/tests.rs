@@ -152,7 +152,9 @@ fn a_service_beyond_a_limit_says_so_and_keeps_its_backends() {
 
 /// The rules and set members that one policy gives to the local pod, which has the label `app: db`.
 fn policy_rules(spec: serde_json::Value) -> String {
-    let mut view = view([]);
+    let mut api = service("kubernetes", "10.96.0.1", [backend("192.0.2.1", 7600)]);
+    api.ports[0].port = 443;
+    let mut view = view([api]);
     let labels = |value: &str| [("app".to_owned(), value.to_owned())].into();
     let pod = |namespace: &str, app, ip| NetworkPod {
         namespace: namespace.to_owned(),
@@ -192,7 +194,11 @@ fn policy_rules(spec: serde_json::Value) -> String {
         record_key(Kind::NetworkPolicy, "a", "p"),
         Value::Policy(policy),
     );
-    let (parts, _) = policies::parts(&view, "10.192.0.0/24".parse().unwrap());
+    let (parts, _) = policies::parts(
+        &view,
+        "10.192.0.0/24".parse().unwrap(),
+        "10.192.0.1:7690".parse().ok(),
+    );
     let words = parts[0].part.iter().flat_map(|(item, content)| match item {
         Item::Chain(_) => content.split_whitespace().collect(),
         Item::Set(_) => content.split(['{', '}']).skip(1).take(1).map(str::trim).collect(),
@@ -262,4 +268,38 @@ fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
         policy_rules(json!({"policyTypes": ["Egress"], "egress": [{"ports": [{"port": "web"}]}]})),
         "meta l4proto 6 ip daddr . th dport @ports return drop 10.192.1.2 . 99 10.192.1.3 . 99"
     );
+}
+
+#[test]
+fn an_egress_rule_for_the_api_also_allows_its_proxy() {
+    let block = |cidr: &str, except: &[&str]| json!([{"ipBlock": {"cidr": cidr, "except": except}}]);
+    for (rule, expected) in [
+        (json!({"ports": [{"port": 443}, {"port": 6443}]}), true),
+        (json!({"ports": [{"port": 7000, "endPort": 7600}]}), true),
+        (json!({"ports": [{"protocol": "TCP"}]}), true),
+        (json!({"ports": [{"port": 80}, {"port": "https"}]}), false),
+        (json!({"ports": [{"port": 443, "protocol": "UDP"}]}), false),
+        (json!({"to": block("10.96.0.1/32", &[])}), true),
+        (
+            json!({"to": block("192.0.2.1/32", &[]), "ports": [{"port": 443}]}),
+            true,
+        ),
+        (
+            json!({"to": block("192.0.2.1/32", &[]), "ports": [{"port": 22}]}),
+            false,
+        ),
+        (
+            json!({"to": block("192.0.2.2/32", &[]), "ports": [{"port": 443}]}),
+            false,
+        ),
+        (json!({"to": block("0.0.0.0/0", &["192.0.2.0/24"])}), false),
+        (json!({"to": [{"namespaceSelector": {}}]}), false),
+    ] {
+        let rules = policy_rules(json!({"policyTypes": ["Egress"], "egress": [rule]}));
+        assert_eq!(
+            rules.contains("ip daddr 10.192.0.1 tcp dport 7690 return"),
+            expected,
+            "{rule}"
+        );
+    }
 }

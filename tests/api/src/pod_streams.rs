@@ -196,6 +196,41 @@ async fn a_client_that_leaves_is_noticed_and_one_that_speaks_text_is_understood(
     server.stop().await;
 }
 
+/// `echo text | kubectl attach -i` never returned.
+#[tokio::test]
+async fn a_client_detaches_at_the_end_of_its_input_unless_the_container_has_stdin_once() {
+    let server = TestServer::start().await;
+    let (mut agent, _) = Agent::start(&server).await;
+    for (once, expected) in [
+        (true, Input::End(DataEnd {})),
+        (false, Input::Left(ClientLeft {})),
+    ] {
+        let mut job = job(&format!("once-{once}"));
+        let spec = &mut job["spec"]["template"]["spec"]["containers"][0];
+        spec["stdin"] = true.into();
+        spec["stdinOnce"] = once.into();
+        server.create(job).await;
+        let part = format!(
+            "{}/attach?stdin=true&stdout=true",
+            agent.pod().await.metadata().name
+        );
+        let (client, (mut container, _)) = futures::join!(
+            Client::open(&server, &part, "v5.channel.k8s.io"),
+            Partner::come(&server, &mut agent)
+        );
+        let mut client = client.expect("it is taken");
+        client.say(b"\x00in").await;
+        client.say(b"\xff\x00").await;
+        assert_eq!(container.next().await, Some(Input::Data("in".into())));
+        assert_eq!(container.next().await, Some(expected));
+        if once {
+            container.say(Some(Output::ExitCode(0))).await;
+        }
+        assert_eq!(client.status().await["status"], "Success");
+    }
+    server.stop().await;
+}
+
 /// As Python's client copies files: nothing of them arrived.
 #[tokio::test]
 async fn what_a_client_has_sent_before_it_leaves_arrives() {

@@ -19,7 +19,7 @@ use super::custom_versions::CustomVersion;
 use super::list::Selection;
 use super::logs::{Chunks, Logs};
 use super::pod_ports::PodConnector;
-use super::pod_streams::{PodStreams, StreamKind};
+use super::pod_streams::{InputEnd, PodStreams, StreamKind};
 use super::requested_pod::pod_key;
 use super::watch::Watch;
 use crate::audit::AuditedRequest;
@@ -242,8 +242,12 @@ impl Operations {
     }
 
     /// Refuses requests for streams that would fail, without opening anything. Any server can do this.
-    pub(crate) async fn check_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
-        self.parts.pod_streams.check(kind, start).await?;
+    pub(crate) async fn check_stream(
+        &self,
+        kind: StreamKind,
+        start: &StreamStart,
+    ) -> Result<InputEnd, Refusal> {
+        let input_end = self.parts.pod_streams.check(kind, start).await?;
         // Clients of SPDY name their ports later, and each is reviewed when its stream opens.
         self.review_stream(
             kind,
@@ -252,7 +256,8 @@ impl Operations {
                 ..start.clone()
             },
         )
-        .await
+        .await?;
+        Ok(input_end)
     }
 
     async fn review_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {

@@ -65,6 +65,15 @@ impl StreamKind {
     }
 }
 
+/// What the end of a client's input does in the Kubernetes API. Clients of gRPC stay attached, because they get the exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InputEnd {
+    /// The program reads the end of its input.
+    IsForwarded,
+    /// The container's input stays open for the next client, and this one is done.
+    Detaches,
+}
+
 /// Opens streams. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct PodStreams {
@@ -83,9 +92,15 @@ impl PodStreams {
     }
 
     /// Refuses requests that would fail, without opening anything. Any server can do this.
-    pub(crate) async fn check(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
+    pub(crate) async fn check(&self, kind: StreamKind, start: &StreamStart) -> Result<InputEnd, Refusal> {
         let snapshot = Freshness::MostRecent.snapshot(&self.replica).await?;
-        find(&snapshot, kind, start).map(drop)
+        let (requested, container, _) = find(&snapshot, kind, start)?;
+        let detaches = kind == StreamKind::Attach && start.stdin && !requested.has_stdin_once(&container);
+        Ok(if detaches {
+            InputEnd::Detaches
+        } else {
+            InputEnd::IsForwarded
+        })
     }
 
     /// Opens a stream, and returns the pod's output.

@@ -81,6 +81,15 @@ impl<'a> RequestedPod<'a> {
         )))
     }
 
+    /// Whether the container's input ends with that of its first client.
+    pub(super) fn has_stdin_once(&self, name: &str) -> bool {
+        let spec = kinds::pod::spec(self.pod);
+        let mut regular = spec.init_containers.iter().chain(&spec.containers);
+        let mut ephemeral = spec.ephemeral_containers.iter();
+        regular.any(|found| found.name == name && found.stdin_once)
+            || ephemeral.any(|found| found.name() == name && found.to_container().stdin_once)
+    }
+
     fn status(&self, container: &str) -> Option<&ContainerStatus> {
         kinds::pod::container_status(self.pod, container)
     }

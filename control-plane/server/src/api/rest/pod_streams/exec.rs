@@ -19,7 +19,7 @@ use super::RequestedStdio;
 use super::channels::{ChannelMessage, ChannelProtocol};
 use super::stream_client::{failure_status, message};
 use super::websocket::{FromClient, ToClient, close};
-use crate::api::pod_streams::StreamKind;
+use crate::api::pod_streams::{InputEnd, StreamKind};
 
 /// The numbers of the channels. Source: Kubernetes.
 pub(super) const STDIN: u8 = 0;
@@ -33,6 +33,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a pod may take to read what a client sent before it disconnected. Agents end the stream earlier: once the
 /// command has read its input and had time to finish. Older agents do not.
 const REMAINING_INPUT_TIMEOUT: Duration = Duration::from_mins(10);
+/// How long a client that detaches still gets output, so that it sees a quick response to its input.
+const DETACH_DELAY: Duration = Duration::from_secs(1);
 
 /// Transfers data until the command ends or the client disconnects, and then tells the client how the command ended.
 pub(super) async fn transfer(
@@ -44,25 +46,42 @@ pub(super) async fn transfer(
     mut to_client: ToClient,
     mut from_client: FromClient,
 ) {
-    let end = match output {
-        Ok(mut output) => {
-            let mut all_input = std::pin::pin!(send_input(&mut from_client, protocol, &input));
-            let sent = tokio::select! {
-                sent = send_output(&mut output, stdio, protocol, &mut to_client) => Some(sent),
-                () = &mut all_input => None,
-            };
-            match sent {
-                Some(Ok(end)) => end,
-                // The client has disconnected. Its input may still be on the way.
-                Some(Err(_)) if stdio.stdin => return deliver_input(all_input, &input, &mut output).await,
-                None if stdio.stdin => {
-                    return deliver_input(std::future::ready(()), &input, &mut output).await;
-                }
-                Some(Err(_)) | None => return,
-            }
-        }
-        Err(status) => Err(status),
+    let mut output = match output {
+        Ok(output) => output,
+        Err(status) => return finish(kind, Err(status), protocol, to_client, from_client).await,
     };
+    let end = {
+        let mut all_input = std::pin::pin!(send_input(&mut from_client, protocol, stdio.input_end, &input));
+        let sent = tokio::select! {
+            sent = send_output(&mut output, stdio, protocol, &mut to_client) => Some(sent),
+            () = &mut all_input => None,
+        };
+        match sent {
+            Some(Ok(end)) => Some(end),
+            // The client has disconnected. Its input may still be on the way.
+            Some(Err(_)) if stdio.stdin => return deliver_input(all_input, &input, &mut output).await,
+            None if stdio.stdin => None,
+            Some(Err(_)) | None => return,
+        }
+    };
+    let delivery = deliver_input(std::future::ready(()), &input, &mut output);
+    match (end, stdio.input_end) {
+        (Some(end), _) => finish(kind, end, protocol, to_client, from_client).await,
+        (None, InputEnd::IsForwarded) => delivery.await,
+        (None, InputEnd::Detaches) => {
+            tokio::join!(finish(kind, Ok(0), protocol, to_client, from_client), delivery);
+        }
+    }
+}
+
+/// Sends the final status, and closes the connection.
+async fn finish(
+    kind: StreamKind,
+    end: Result<i32, tonic::Status>,
+    protocol: ChannelProtocol,
+    mut to_client: ToClient,
+    from_client: FromClient,
+) {
     let status = match end {
         Ok(code) if code == 0 || kind == StreamKind::Attach => Status {
             status: "Success".into(),
@@ -156,16 +175,20 @@ async fn send_output(
     }
 }
 
-/// Sends the client's input to the pod, until the client disconnects.
+/// Sends the client's input to the pod, until the client disconnects or detaches.
 async fn send_input(
     from_client: &mut FromClient,
     protocol: ChannelProtocol,
+    input_end: InputEnd,
     input: &mpsc::Sender<StreamInput>,
 ) {
     while let Some(Ok(received)) = from_client.next().await {
         let sent = match protocol.decode(received) {
             Some(ChannelMessage::Data(STDIN, data)) => Input::Data(data),
-            Some(ChannelMessage::End(STDIN)) => Input::End(DataEnd {}),
+            Some(ChannelMessage::End(STDIN)) => match input_end {
+                InputEnd::IsForwarded => Input::End(DataEnd {}),
+                InputEnd::Detaches => return sleep(DETACH_DELAY).await,
+            },
             Some(ChannelMessage::Data(RESIZE, data)) => match serde_json::from_slice(&data) {
                 Ok(Size { width, height }) => Input::Resize(TerminalSize {
                     columns: width,

@@ -16,7 +16,7 @@ use super::Rest;
 use super::query::Query;
 use super::resource_path::ResourcePath;
 use super::responses::RestError;
-use crate::api::pod_streams::StreamKind;
+use crate::api::pod_streams::{InputEnd, StreamKind};
 pub(crate) use stream_client::ForwardedObjects;
 pub(super) use stream_client::StreamClient;
 
@@ -45,6 +45,7 @@ struct RequestedStdio {
     stdin: bool,
     stdout: bool,
     stderr: bool,
+    input_end: InputEnd,
 }
 
 impl Rest {
@@ -57,17 +58,18 @@ impl Rest {
         head: Parts,
     ) -> Result<Response, RestError> {
         let is_spdy = spdy::is_requested(&head.headers);
-        let request = StreamRequest {
+        let mut request = StreamRequest {
             kind,
             starts: starts(kind, target, query, is_spdy)?,
             stdio: RequestedStdio {
                 stdin: query.flag("stdin"),
                 stdout: query.flag("stdout"),
                 stderr: query.flag("stderr"),
+                input_end: InputEnd::IsForwarded,
             },
         };
         for start in &request.starts {
-            self.operations.check_stream(kind, start).await?;
+            request.stdio.input_end = self.operations.check_stream(kind, start).await?;
         }
         if is_spdy {
             self.upgrade_to_spdy(request, head).await

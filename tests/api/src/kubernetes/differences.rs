@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::recording::{Answer, Case, text};
 use super::views;
@@ -133,6 +133,9 @@ fn compare(
 ) {
     match (theirs, ours) {
         (Some(Value::Object(theirs)), Some(Value::Object(ours))) => {
+            let is_pod_spec = ours.contains_key("containers") && !path.contains("emplate");
+            let plain = is_pod_spec.then(|| without_account(theirs, ours.clone()));
+            let ours = plain.as_ref().unwrap_or(ours);
             for name in theirs.keys().chain(ours.keys()).collect::<BTreeSet<_>>() {
                 compare(
                     case,
@@ -158,6 +161,38 @@ fn compare(
                 level: Level::Object,
                 text: format!("{path}: {theirs} / {ours}"),
             });
+        }
+    }
+}
+
+/// A pod's spec without what it has got from its account, because Kubernetes was recorded without that admission plugin.
+fn without_account(theirs: &Map<String, Value>, mut ours: Map<String, Value>) -> Map<String, Value> {
+    if !theirs.contains_key("serviceAccountName") {
+        ours.retain(|field, value| match field.as_str() {
+            "serviceAccount" | "serviceAccountName" => *value != "default",
+            "automountServiceAccountToken" => theirs.contains_key(field),
+            _ => true,
+        });
+    }
+    remove_token_volume(&mut ours, "volumes");
+    for field in ["initContainers", "containers"] {
+        let containers = ours
+            .get_mut(field)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten();
+        for container in containers.filter_map(Value::as_object_mut) {
+            remove_token_volume(container, "volumeMounts");
+        }
+    }
+    ours
+}
+
+fn remove_token_volume(object: &mut Map<String, Value>, field: &str) {
+    if let Some(Value::Array(items)) = object.get_mut(field) {
+        items.retain(|item| item["name"] != "kube-api-access-bosun");
+        if items.is_empty() {
+            object.remove(field);
         }
     }
 }

@@ -199,7 +199,6 @@ const INTENDED: &[(&str, &[&str])] = &[
         "The recorded Kubernetes gives pods no default ServiceAccount, and etcd does not know whether more objects follow.",
         &[
             "Decision | *serviceAccountToken: Forbidden",
-            "Object | create: Pod spec.automountServiceAccountToken = true *.spec.serviceAccount",
             "Object | lists: list limit=5",
         ],
     ),

@@ -191,7 +191,14 @@ pub(super) fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object,
             vec![FieldError::invalid("metadata.resourceVersion", message)],
         ));
     }
-    if !asked.resource_version.is_empty() && asked.resource_version != is.resource_version {
+    // As in Kubernetes, "0" stands for any version, except for the kinds that need one there.
+    let needs_version = matches!(
+        key.kind,
+        Kind::CustomObject | Kind::Lease | Kind::PodDisruptionBudget
+    );
+    let is_unconditional =
+        asked.resource_version.is_empty() || (asked.resource_version == "0" && !needs_version);
+    if !is_unconditional && asked.resource_version != is.resource_version {
         let message = format!(
             "{MODIFIED}: the change was made to version {}, it is at version {} now",
             asked.resource_version, is.resource_version

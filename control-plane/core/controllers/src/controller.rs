@@ -1,9 +1,9 @@
 //! What a controller is, and the few steps that many controllers share.
 
-use bosun_core::admission::limits;
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::admission::{limits, review};
 use bosun_core::plan::Plan;
-use bosun_core::state::{Change, Snapshot};
+use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object, Resource};
@@ -25,8 +25,22 @@ pub trait Controller: Sync {
 
     /// The plan to carry out: that of [`Controller::reconcile`], or a Warning and a later attempt if the limits of the namespace forbid
     /// it. A controller that can do a part of its work within the limits checks them itself.
+    ///
+    /// Refused deletions are left out. A controller whose other writes depend on a deletion asks [`review::may_delete`] itself.
     fn decide(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {
-        let wanted = self.reconcile(snapshot, key, now);
+        let mut wanted = self.reconcile(snapshot, key, now);
+        if snapshot.deletion_limit().is_some() {
+            wanted.writes.retain(|write| {
+                review::deleted_by(snapshot, write).is_none_or(|stored| review::may_delete(snapshot, stored))
+            });
+            if wanted
+                .writes
+                .iter()
+                .all(|write| matches!(write, Write::Expect { .. }))
+            {
+                wanted.writes.clear();
+            }
+        }
         let Some(why) = limits::obstacle(snapshot, wanted.writes.iter()) else {
             return wanted;
         };

@@ -97,7 +97,8 @@ fn stored(snapshot: &Snapshot) -> Option<&Record> {
     Some(&snapshot.find_key::<ConfigMap>(&key())?.data)
 }
 
-fn serves_webhook(snapshot: &Snapshot, new: &Pod) -> bool {
+/// Whether the Service of a webhook selects the pod.
+pub fn serves_webhook(snapshot: &Snapshot, new: &Pod) -> bool {
     let services = review::webhook_services(snapshot);
     snapshot
         .services_selecting(new)

@@ -8,6 +8,7 @@ use bosun_proto::{Key, Kind, Name, Object, Resource, Time};
 
 use super::codec::ENTRY_FORMAT;
 use super::creation_limit::CreationLimit;
+use super::deletion_limit::DeletionLimit;
 use super::digest::NewestFormat;
 use super::history::{Change, History};
 use super::index::{Index, Uid};
@@ -41,6 +42,7 @@ pub struct Snapshot {
     pub(super) used_keys: UsedKeys,
     time_zones: TimeZones,
     pub(super) creation_limits: Option<Arc<[CreationLimit]>>,
+    pub(super) deletion_limit: Option<Arc<DeletionLimit>>,
     pub(super) measurements: Option<Arc<Measurements>>,
 }
 
@@ -65,6 +67,7 @@ impl Snapshot {
             used_keys: UsedKeys::default(),
             time_zones: TimeZones::default(),
             creation_limits: None,
+            deletion_limit: None,
             measurements: None,
         }
     }

@@ -9,7 +9,7 @@ use bosun_core::managed_fields::STATUS;
 use bosun_core::refusal::{Refusal, ReviewRefusal};
 use bosun_core::scale;
 use bosun_core::state::{Snapshot, Write};
-use bosun_proto::{Key, Kind, Object, Time};
+use bosun_proto::{Key, Object, Time};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
@@ -184,12 +184,7 @@ impl Operations {
                 Some(_) | None => request.object = document,
             }
             let review = Review::new(self.webhooks(), snapshot, Some(self)).audited_in(self.audited());
-            if review.mutate(&mut request, OnFailure::FollowPolicy).await? {
-                return Err(internal_error(
-                    "a mutating webhook has sent a patch, but this request stores no object that it could change",
-                ));
-            }
-            review.validate(request, OnFailure::FollowPolicy).await?;
+            review.action(request, OnFailure::FollowPolicy).await?;
             Ok(review.warnings())
         })
     }
@@ -255,10 +250,6 @@ impl Converter for Operations {
             internal_error(&format!("cannot convert the object to {api_version}: {error}"))
         };
         Box::pin(async move {
-            if self.custom().is_some() {
-                let (object, _) = Object::from_json_of(Kind::CustomObject, document).map_err(unreadable)?;
-                return Ok(self.converted(object, api_version).await?.to_json());
-            }
             let view = |version: &str| {
                 View::all()
                     .find(|view| view.api_version() == version && document["kind"] == view.kind().info().kind)

@@ -8,6 +8,7 @@ mod measurements;
 mod network;
 mod pace;
 mod plan_reviews;
+mod review_deletions;
 mod review_plan;
 mod routine_events;
 mod token_secrets;

@@ -27,7 +27,7 @@ pub(super) const REVIEWED: [Kind; 4] = [
     Kind::ReplicaSet,
 ];
 /// How many objects are reviewed at once. The first goes alone, because mostly all get the same answer.
-const BATCH_MAX: usize = 16;
+pub(super) const BATCH_MAX: usize = 16;
 /// A plan gets no more pods after this time, counted from its first answer: the owner's deadlines and deletions wait meanwhile.
 const PLAN_TIME_MAX: Duration = Duration::from_secs(2);
 /// The same for the bytes of its reviewed objects, which webhooks can make larger.
@@ -50,6 +50,17 @@ pub(super) fn to_review<'a>(snapshot: &Snapshot, write: &'a Write) -> Option<&'a
     let Write::Create(object) = write else { return None };
     let request = || Request::new(Operation::Create, object, Subject::default());
     (REVIEWED.contains(&object.kind()) && review::concerns(snapshot, &request())).then_some(object)
+}
+
+/// Webhooks know the controllers by their ServiceAccounts in Kubernetes.
+pub(super) fn user_of(controller: &dyn Controller) -> Subject {
+    let account = match controller.name() {
+        "daemonset-controller" => "daemon-set-controller",
+        "garbage-collector" => "generic-garbage-collector",
+        "ttl-controller" => "ttl-after-finished-controller",
+        name => name,
+    };
+    Subject::of_service_account("kube-system", account)
 }
 
 impl Decision {
@@ -161,9 +172,7 @@ impl Decision {
         review: &'a Review<'_>,
         object: Object,
     ) -> BoxFuture<'a, Result<Object, String>> {
-        // Webhooks know the controllers by their ServiceAccounts in Kubernetes.
-        let account = self.controller.name().replace("daemonset", "daemon-set");
-        let user = Subject::of_service_account("kube-system", &account);
+        let user = user_of(self.controller);
         let on_failure = if webhook_backends::is_replacement(&self.snapshot, &object) {
             OnFailure::Skip
         } else {

@@ -9,11 +9,13 @@ use bosun_core::admission::policies;
 use bosun_core::admission::review::{self, Answer, Operation, Request, Webhook, internal_error};
 use bosun_core::refusal::{Refusal, ReviewRefusal};
 use bosun_core::state::Snapshot;
-use bosun_proto::{Object, Time};
+use bosun_proto::custom::split_api_version;
+use bosun_proto::{Kind, Object, Time};
 use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use super::CustomVersion;
 use super::transport::{CallError, Transport};
 use crate::audit::AuditedRequest;
 use crate::shared_value::SharedValue;
@@ -21,7 +23,7 @@ use crate::shared_value::SharedValue;
 /// The most warnings of one review.
 const WARNINGS_MAX: usize = 32;
 
-/// Converts documents between the versions of a resource.
+/// Converts documents between the versions of a built-in resource.
 pub(crate) trait Converter: Sync {
     fn in_version<'a>(
         &'a self,
@@ -34,16 +36,16 @@ pub(crate) trait Converter: Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnFailure {
     FollowPolicy,
-    /// For the replacement of a webhook's own pod.
+    /// For the replacement or deletion of a webhook's own pod.
     Skip,
 }
 
-/// The review of one request, or of the new objects of one plan.
+/// The review of one request, or of the new objects or deletions of one plan.
 pub(crate) struct Review<'a> {
     transport: &'a Transport,
     snapshot: &'a SharedValue<Snapshot>,
     webhooks: Vec<Webhook<'a>>,
-    /// Controllers need none: their kinds have one version.
+    /// Without one, built-in objects are sent in their stored version.
     converter: Option<&'a dyn Converter>,
     /// By position in `webhooks`. These are not called again, so that a plan waits once, and not for each of its pods.
     timeouts: Mutex<BTreeMap<usize, CallError>>,
@@ -105,6 +107,29 @@ impl<'a> Review<'a> {
         review::check_created(self.snapshot, &object)?;
         self.validate(request, on_failure).await?;
         Ok(object)
+    }
+
+    /// The whole review of a deletion that a controller wants. `request` has no document yet.
+    pub(crate) async fn deleted(
+        &self,
+        mut request: Request,
+        stored: &Object,
+        on_failure: OnFailure,
+    ) -> Result<(), Refusal> {
+        request.old_object = self
+            .converted(stored.to_json(), stored.api_version(), &request.api_version)
+            .await?;
+        self.action(request, on_failure).await
+    }
+
+    /// The whole review of a request that webhooks cannot change: a deletion, eviction, binding or connection.
+    pub(crate) async fn action(&self, mut request: Request, on_failure: OnFailure) -> Result<(), Refusal> {
+        if self.mutate(&mut request, on_failure).await? {
+            return Err(internal_error(
+                "a mutating webhook has sent a patch, but this request stores no object that it could change",
+            ));
+        }
+        self.validate(request, on_failure).await
     }
 
     /// Lets the mutating webhooks change `request.object`. True if one has.
@@ -206,6 +231,9 @@ impl<'a> Review<'a> {
         let Some(version) = request.version_for(self.snapshot, webhook) else {
             return Ok(None);
         };
+        if review::has_ended_with_namespace(self.snapshot, webhook, request) {
+            return Ok(None);
+        }
         let sent = self.in_version(request, version).await?;
         match self.conditions_match(webhook, &sent).await {
             Ok(true) => {}
@@ -292,11 +320,23 @@ impl<'a> Review<'a> {
 
     /// A document of another group, such as a Scale, stays as it is.
     async fn converted(&self, document: Value, from: &str, to: &str) -> Result<Value, Refusal> {
-        match self.converter {
-            Some(converter) if from != to && document["apiVersion"] == from => {
-                converter.in_version(document, to).await
+        if from == to || document["apiVersion"] != from {
+            return Ok(document);
+        }
+        let kind = document["kind"].as_str().unwrap_or_default();
+        let custom = self
+            .snapshot
+            .definition_of_kind(split_api_version(from).0, kind)
+            .and_then(|definition| Some(CustomVersion::new(definition, definition.version(to)?)));
+        match (custom, self.converter) {
+            (Some(wanted), _) => {
+                let (object, _) = Object::from_json_of(Kind::CustomObject, document).map_err(|error| {
+                    internal_error(&format!("cannot convert the object to {to}: {error}"))
+                })?;
+                Ok(self.transport.convert(wanted, vec![object]).await?[0].to_json())
             }
-            Some(_) | None => Ok(document),
+            (None, Some(converter)) => converter.in_version(document, to).await,
+            (None, None) => Ok(document),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Creates the Job for one due time of a CronJob, or the Jobs of all steps of a pipeline.
 
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::admission::review::may_delete;
 use bosun_core::admission::{Propagation, deletion, limits};
 use bosun_core::cron::{Schedule, Zone};
 use bosun_core::kinds::cron_job::{REPLACED_MESSAGE, REPLACED_REASON, SCHEDULED_ANNOTATION, active_job};
@@ -148,13 +149,19 @@ pub(super) fn name_suffix(
 }
 
 /// Deletes the active Jobs; garbage collection deletes their pods. False when there are more than a plan holds: later
-/// plans delete the others, and the new Job is created after the last one.
+/// plans delete the others, and the new Job is created after the last one. Also false if a deletion is refused.
 fn delete_active(context: &mut CronJobContext<'_>) -> bool {
     // For each step, two writes are left for the new Job and the CronJob.
     let room = (PLAN_OBJECTS_MAX - 2 * context.steps.len()).saturating_sub(context.plan.writes.len());
     let mut active: Vec<_> = context.active_jobs().collect();
     let is_done = active.len() <= room;
     active.truncate(room);
+    if !active
+        .iter()
+        .all(|&stopped| may_delete(context.snapshot, &stopped.clone().into()))
+    {
+        return false;
+    }
     // A run that keeps a finished Job gets the warning RunStopped instead.
     let keeps_a_job = |stopped: &Job| {
         let run = job::step::run_of(stopped.metadata()).into_iter();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bosun_core::admission::review::may_delete;
 use bosun_core::admission::{Propagation, deletion};
 use bosun_core::kinds::cron_job::{FAILED_JOBS_KEPT, SUCCESSFUL_JOBS_KEPT};
 use bosun_core::kinds::job::{self, step};
@@ -12,7 +13,7 @@ use bosun_proto::{Object, Resource};
 
 use super::CronJobContext;
 
-/// Handles at most one run, because that may fill the plan. A CronJob that is no step any more may still have runs.
+/// Records the end of at most one run, because that may fill the plan. A CronJob that is no step any more may still have runs.
 pub(super) fn update(context: &mut CronJobContext<'_>) {
     let (snapshot, namespace) = (context.snapshot, &context.cron_job.metadata().namespace);
     let jobs = context
@@ -63,8 +64,19 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
         ),
         (others, spec.failed_jobs_history_limit.unwrap_or(FAILED_JOBS_KEPT)),
     ] {
-        if runs.len() > usize::try_from(kept).unwrap_or(0) {
-            return delete(context, runs[0]);
+        let surplus = runs.len().saturating_sub(usize::try_from(kept).unwrap_or(0));
+        for run in runs.into_iter().take(surplus) {
+            // Each step's CronJob may be written too.
+            let fits =
+                context.plan.writes.is_empty() || run.jobs.len() + context.steps.len() <= context.plan.room();
+            if fits
+                && run
+                    .jobs
+                    .iter()
+                    .all(|&job| may_delete(snapshot, &job.clone().into()))
+            {
+                delete(context, run);
+            }
         }
     }
 }

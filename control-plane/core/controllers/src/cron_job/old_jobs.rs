@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use bosun_core::admission::review::may_delete;
 use bosun_core::admission::{Propagation, deletion};
 use bosun_core::kinds::cron_job::{FAILED_JOBS_KEPT, SUCCESSFUL_JOBS_KEPT};
 use bosun_core::kinds::job::{self, JobOutcome};
@@ -37,6 +38,9 @@ fn prune(context: &mut CronJobContext<'_>, outcome: JobOutcome, kept: i32) {
     let surplus = jobs.len().saturating_sub(usize::try_from(kept).unwrap_or(0));
     for old in jobs.into_iter().take(surplus.min(DELETED_AT_ONCE)) {
         let stored = Object::from(old.clone());
+        if !may_delete(context.snapshot, &stored) {
+            continue;
+        }
         let write = deletion::begin(&stored, Propagation::Background, None, context.now);
         context.plan.writes.extend(write);
         context.note("SuccessfulDelete", format!("Deleted job {}", old.metadata().name));

@@ -5,6 +5,7 @@ use std::mem;
 use std::sync::Arc;
 
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::admission::review::may_delete;
 use bosun_core::kinds::controller_revision::REVISION_LABEL;
 use bosun_core::kinds::daemon_set::{self, DaemonSetBudget, update_budget};
 use bosun_core::kinds::{named_node, pod};
@@ -201,9 +202,9 @@ impl<'a> DaemonSetDecision<'a> {
         self.plan.writes.push(Write::Create(pod.into()));
     }
 
-    /// Deletes a pod of the node, unless the plan is full.
+    /// Deletes a pod of the node, unless the plan is full or the deletion is refused.
     pub(super) fn delete(&mut self, node: usize, pod: &Arc<Pod>) {
-        if self.plan.room() == 0 {
+        if self.plan.room() == 0 || !may_delete(self.snapshot, &pod.clone().into()) {
             return;
         }
         let pods = &mut self.nodes[node].pods;

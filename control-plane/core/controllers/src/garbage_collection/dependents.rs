@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bosun_core::admission::deletion::{self, Propagation};
+use bosun_core::admission::review::may_delete;
 use bosun_core::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Snapshot, Write};
@@ -76,7 +77,7 @@ pub(super) fn delete_first(snapshot: &Snapshot, owner: &Object, now: Time) -> Pl
     plan
 }
 
-/// The next write for a dependent of an owner that waits; `None` when the dependent is being deleted already.
+/// The next write for a dependent of an owner that waits; `None` when the dependent is being deleted already, or may not be.
 fn delete_dependent(snapshot: &Snapshot, dependent: &Object, now: Time) -> Option<Write> {
     if ends(dependent) {
         return None;
@@ -93,7 +94,7 @@ fn delete_dependent(snapshot: &Snapshot, dependent: &Object, now: Time) -> Optio
         }
         wish => wish,
     };
-    deletion::begin(dependent, propagation, None, now)
+    deletion::begin(dependent, propagation, None, now).filter(|_| may_delete(snapshot, dependent))
 }
 
 /// True when the owner has to wait for this dependent. False if the dependent in turn waits for the owner: neither

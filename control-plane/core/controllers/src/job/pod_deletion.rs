@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bosun_core::admission::review::may_delete;
 use bosun_core::admission::{Propagation, deletion};
 use bosun_core::kinds::job::pods::{completion_index, remove_tracking_finalizer};
 use bosun_core::kinds::{job, pod};
@@ -24,8 +25,13 @@ pub(super) enum Counted {
 
 /// Begins the deletion of active pods.
 pub(super) fn delete(context: &JobContext<'_>, draft: &mut Draft, victims: &[&Arc<Pod>], counted: Counted) {
+    let mut names = Vec::new();
     for victim in victims {
         let mut stored = Object::from((*victim).clone());
+        if !may_delete(context.snapshot, &stored) {
+            continue;
+        }
+        names.push(victim.metadata().name.as_str());
         if let (Counted::No, Object::Pod(pod)) = (counted, &mut stored) {
             remove_tracking_finalizer(Arc::make_mut(pod));
         }
@@ -37,7 +43,6 @@ pub(super) fn delete(context: &JobContext<'_>, draft: &mut Draft, victims: &[&Ar
         draft.terminating += usize::from(matches!(write, Write::Replace { .. }));
         draft.plan.writes.push(write);
     }
-    let names: Vec<&str> = victims.iter().map(|pod| pod.metadata().name.as_str()).collect();
     if let Some(message) = pod_names::sentence("Deleted", &names) {
         let uid = &context.job.metadata().uid;
         draft.plan.note(&context.key(), uid, "SuccessfulDelete", message);

@@ -33,17 +33,19 @@ pub(super) fn update(snapshot: &Snapshot, namespace: &mut Namespace, name: &str,
         .into_iter()
         .map(|(finalizer, kinds)| format!("{finalizer} in {}", Vec::from_iter(kinds).join(", ")))
         .collect();
-    // The deletion itself cannot fail here, but clients wait for this type to see that it has begun.
-    set(
-        namespace,
-        "NamespaceDeletionContentFailure",
-        [
+    // Clients wait for this type to see that the deletion has begun.
+    let failure = match snapshot
+        .deletion_limit()
+        .and_then(|limit| limit.reason.as_deref())
+    {
+        Some(reason) => ["True", "ContentDeletionFailed", reason],
+        None => [
             "False",
             "ContentDeleted",
             "what is in the namespace is being deleted",
         ],
-        now,
-    );
+    };
+    set(namespace, "NamespaceDeletionContentFailure", failure, now);
     let left = format!("still there: {}", kinds.join(", "));
     let content = if kinds.is_empty() {
         ["False", "ContentRemoved", "the namespace is empty"]

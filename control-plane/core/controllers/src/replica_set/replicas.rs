@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bosun_core::admission::deferred_eviction;
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::admission::review::may_delete;
 use bosun_core::kinds::{deployment, pod, replica_set};
 use bosun_core::plan::{Plan, objects_in_plan};
 use bosun_core::state::{Snapshot, Write};
@@ -199,7 +200,10 @@ impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
         let on_node = ranking::count_by_node(self.snapshot, self.set);
         ranking::sort(&mut self.counts.active, &on_node, self.now);
         let count = surplus.min(self.plan.room());
-        for pod in self.counts.active.drain(..count) {
+        let snapshot = self.snapshot;
+        for pod in self.counts.active.extract_if(..count, |pod| {
+            may_delete(snapshot, &Arc::<Pod>::clone(pod).into())
+        }) {
             let terminating = pod_changes::delete(&mut self.plan, pod, self.now);
             self.counts.terminating += usize::from(terminating.is_some());
             self.deleted.push(pod.metadata().name.clone());

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bosun_core::admission::limits;
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::admission::review::may_delete;
 use bosun_core::kinds::{pod, stateful_set};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Snapshot, Write};
@@ -282,9 +283,11 @@ impl<'a> StatefulSetDecision<'a> {
     }
 
     pub(super) fn delete(&mut self, ordinal: u32) {
-        let Some(pod) = self.pods.remove(&ordinal) else {
+        let stored = self.pods.get(&ordinal).cloned();
+        let Some(pod) = stored.filter(|pod| may_delete(self.snapshot, &pod.clone().into())) else {
             return;
         };
+        self.pods.remove(&ordinal);
         let terminating = pod_changes::delete(&mut self.plan, &pod, self.now);
         self.pods
             .extend(terminating.map(|terminating| (ordinal, terminating)));

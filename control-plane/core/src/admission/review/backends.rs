@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use bosun_proto::core_v1::Service;
+use bosun_proto::core_v1::{Namespace, Service};
 use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::{Key, Kind, Resource};
 
-use super::webhooks;
+use super::{Operation, Request, Webhook, webhooks};
 use crate::kinds::{endpoint_slice, service};
 use crate::state::{Change, Snapshot};
 
@@ -49,6 +49,20 @@ pub fn ready_backends(
         ));
     }
     Ok(backends)
+}
+
+/// Whether a deletion empties the namespace that held the webhook's pods. They cannot come back, so in Kubernetes such a namespace
+/// stays for ever.
+pub fn has_ended_with_namespace(snapshot: &Snapshot, webhook: &Webhook<'_>, request: &Request) -> bool {
+    let Some(own) = webhook.client_config.and_then(|config| config.service.as_ref()) else {
+        return false;
+    };
+    request.operation == Operation::Delete
+        && request.namespace == own.namespace
+        && snapshot
+            .find::<Namespace>("", &own.namespace)
+            .is_none_or(|found| found.metadata().deletion_timestamp.is_some())
+        && ready_backends(snapshot, &own.namespace, &own.name, own.port.unwrap_or(443)).is_err()
 }
 
 /// The Services that admission webhooks name.

@@ -3,6 +3,7 @@
 
 mod answer;
 mod backends;
+mod deletions;
 pub(super) mod documents;
 mod matching;
 mod objects;
@@ -12,7 +13,8 @@ use bosun_proto::Kind;
 
 pub use answer::{Answer, internal_error, patched};
 pub(super) use answer::{MESSAGE_BYTES_MAX, WARNING_BYTES_MAX};
-pub use backends::{may_change_answers, ready_backends, webhook_services};
+pub use backends::{has_ended_with_namespace, may_change_answers, ready_backends, webhook_services};
+pub use deletions::{deleted_by, deletion_request, may_delete};
 pub use matching::{concerns, may_mutate, policy_versions};
 pub use objects::{candidate, check_created, read_changed, readmit};
 pub use request::{Operation, Request};

@@ -1,18 +1,12 @@
-//! The versions of custom objects, for all protocols. A request names one version, and sees all objects in that version, as do
-//! admission and its webhooks. Objects are stored in the storage version of their last write.
-
-mod conversion;
-mod conversion_review;
+//! One version of a custom kind: what a request names, and what objects are converted to.
 
 use std::sync::Arc;
 
-use bosun_core::admission::{self, Admitted};
 use bosun_core::kinds::custom_resource_definition::{Definition, Version};
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_proto::{Key, Object, Resource};
 
-use super::operations::Operations;
 use crate::replica::{Freshness, Replica};
 use crate::shared_value::SharedValue;
 
@@ -35,7 +29,7 @@ impl CustomVersion {
 
     /// Looks a version up; an empty name means the preferred version. Makes a linearizable read before it returns `None`, because
     /// clients use a kind right after they have defined it at another server.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         replica: &Replica,
         group: &str,
         plural: &str,
@@ -59,7 +53,7 @@ impl CustomVersion {
         version.spec.served.then(|| Self::new(definition, version))
     }
 
-    fn new(definition: &Arc<Definition>, version: Version<'_>) -> Self {
+    pub(super) fn new(definition: &Arc<Definition>, version: Version<'_>) -> Self {
         Self {
             definition: SharedValue::new(Arc::clone(definition)),
             api_version: version.api_version().into(),
@@ -98,12 +92,12 @@ impl CustomVersion {
     }
 
     /// Whether a stored object is of this resource, in any version.
-    pub(super) fn includes(&self, object: &Object) -> bool {
+    pub(crate) fn includes(&self, object: &Object) -> bool {
         object.plural() == self.definition.names().plural && object.group() == self.definition.group()
     }
 
     /// Whether the definition is gone from this state, or has another spec.
-    pub(super) fn is_outdated(&self, snapshot: &Snapshot) -> bool {
+    pub(crate) fn is_outdated(&self, snapshot: &Snapshot) -> bool {
         let generation = |definition: &Definition| definition.object().metadata().generation;
         // The start of a deletion raises the generation, too.
         self.definition_in(snapshot).is_none_or(|current| {
@@ -112,7 +106,7 @@ impl CustomVersion {
     }
 
     /// A version as this state defines it, served or not. If the version is gone there, as it was when the request began.
-    fn newest(&self, snapshot: &Snapshot, version: &str) -> Result<Self, Refusal> {
+    pub(crate) fn newest(&self, snapshot: &Snapshot, version: &str) -> Result<Self, Refusal> {
         let current = snapshot.definition_of_kind(self.definition.group(), self.kind());
         let mut definitions = current.into_iter().chain([&*self.definition]);
         let found =
@@ -121,81 +115,8 @@ impl CustomVersion {
     }
 
     /// The definition as another state has it.
-    fn definition_in<'a>(&self, snapshot: &'a Snapshot) -> Option<&'a Arc<Definition>> {
+    pub(crate) fn definition_in<'a>(&self, snapshot: &'a Snapshot) -> Option<&'a Arc<Definition>> {
         let current = snapshot.definition_of_kind(self.definition.group(), self.kind())?;
         (current.object().metadata().uid == self.definition.object().metadata().uid).then_some(current)
-    }
-}
-
-impl Operations {
-    /// Stored objects in the version of the request. Objects of built-in kinds stay as they are.
-    pub(super) async fn all_shown(&self, objects: Vec<Object>) -> Result<Vec<Object>, Refusal> {
-        match self.custom() {
-            Some(custom) => self.convert(custom, objects, custom.api_version()).await,
-            None => Ok(objects),
-        }
-    }
-
-    /// A stored object in the version of the request.
-    pub(super) async fn shown(&self, object: Object) -> Result<Object, Refusal> {
-        match self.custom() {
-            Some(custom) => self.converted(object, custom.api_version()).await,
-            None => Ok(object),
-        }
-    }
-
-    /// An object of the request's custom kind in another version: `v1` or `example.com/v1`.
-    pub(super) async fn converted(&self, object: Object, version: &str) -> Result<Object, Refusal> {
-        let Some(custom) = self.custom() else {
-            return Ok(object);
-        };
-        let mut converted = self.convert(custom, vec![object], version).await?;
-        Ok(converted.pop().expect("conversion keeps the number of objects"))
-    }
-
-    /// The state on which a write is decided: the object with this key is in the version of the request.
-    pub(super) async fn in_request_version(
-        &self,
-        snapshot: SharedValue<Snapshot>,
-        key: &Key,
-    ) -> Result<SharedValue<Snapshot>, Refusal> {
-        let Some(stored) = self.custom().and_then(|_| snapshot.get(key).cloned()) else {
-            return Ok(snapshot);
-        };
-        let shown = self.shown(stored.clone()).await?;
-        if shown == stored {
-            return Ok(snapshot);
-        }
-        Ok(SharedValue::new(snapshot.showing(shown)))
-    }
-
-    /// Converts the write of a create or update to the storage version. `original` has the objects as they are stored.
-    pub(super) async fn in_storage_version(
-        &self,
-        original: &SharedValue<Snapshot>,
-        mut admitted: Admitted,
-    ) -> Result<Admitted, Refusal> {
-        let Some(custom) = self.custom() else {
-            return Ok(admitted);
-        };
-        let mut object = admitted.object.clone();
-        if object.api_version() != custom.api_version() || !custom.includes(&object) {
-            return Err(Refusal::BadRequest(format!(
-                "the object is a {} of {}, but the request is for a {} of {}",
-                object.kind_name(),
-                object.api_version(),
-                custom.kind(),
-                custom.api_version()
-            )));
-        }
-        let storage = (custom.definition_in(original))
-            .and_then(|definition| Some(definition.storage_version()?.api_version()))
-            .ok_or_else(|| Refusal::NotFound(object.key()))?;
-        if storage != custom.api_version() {
-            object = self.converted(object, &storage).await?;
-            // The answer must not show fields that the storage version has dropped.
-            admitted.object = self.shown(object.clone()).await?;
-        }
-        admission::custom::for_storage(original, admitted, object)
     }
 }

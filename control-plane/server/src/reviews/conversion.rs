@@ -14,8 +14,7 @@ use futures::future::BoxFuture;
 use prost::Message;
 use serde_json::Value;
 
-use super::{CustomVersion, conversion_review};
-use crate::api::operations::Operations;
+use super::{CustomVersion, Transport, conversion_review};
 
 /// A batch ends with the object that brings it to this size. A webhook gets one call for each batch.
 const BATCH_BYTES: usize = 256 << 10;
@@ -28,17 +27,14 @@ const COPIES_BYTES_MAX: usize = 512 << 20;
 /// A longer reason of a webhook is cut, because gRPC sends it in a header.
 const REASON_CHARACTERS_MAX: usize = 1_000;
 
-impl Operations {
+impl Transport {
     /// The same objects in a version, in the same order. Boxed, because requests for built-in kinds never need it.
-    pub(super) fn convert<'a>(
-        &'a self,
-        custom: &'a CustomVersion,
+    pub(crate) fn convert(
+        &self,
+        wanted: CustomVersion,
         mut objects: Vec<Object>,
-        version: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<Object>, Refusal>> {
+    ) -> BoxFuture<'_, Result<Vec<Object>, Refusal>> {
         async move {
-            // The objects may be newer than the definition with which the request began.
-            let wanted = custom.newest(&self.replica().snapshot(), version)?;
             let (mut next, mut copied) = (0, 0);
             while next < objects.len() {
                 if next > 0 {
@@ -112,12 +108,11 @@ impl Operations {
         api_version: &str,
         objects: Vec<CustomObject>,
     ) -> Result<Vec<CustomObject>, String> {
-        let uid = self.host().entropy.uuid().to_string();
+        let uid = self.new_uid();
         let request =
             conversion_review::request(&webhook.conversion_review_versions, &uid, api_version, &objects);
         let config = client_config(webhook);
         let answer = self
-            .webhooks()
             .post(&config, request.into(), CALL_TIMEOUT, ANSWER_BYTES_MAX)
             .await;
         answer

@@ -225,7 +225,8 @@ fn create_volume(
     set_group(path, group)?;
     // With SGID, new files in it belong to the group as well.
     let mode = group.map_or(OPEN_MODE, |_| OPEN_MODE | Mode::SGID);
-    chmod(path, mode)?;
+    // A tmpfs is sticky, and the kubelet leaves it so.
+    chmod(path, if memory { mode | Mode::SVTX } else { mode })?;
     Ok(())
 }
 

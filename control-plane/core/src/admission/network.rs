@@ -155,8 +155,14 @@ pub(super) fn choose_ingress_class(snapshot: &Snapshot, object: &mut Object) -> 
         let defaults = snapshot
             .all::<IngressClass>(None)
             .filter(|class| ingress_class::is_default(class));
-        let newest = defaults.max_by_key(|class| class.metadata().creation_timestamp);
-        *class = newest.map(|class| class.metadata().name.clone());
+        // Kubernetes knows only whole seconds, and then takes the lowest name.
+        let newest = defaults.map(|class| class.metadata()).min_by_key(|class| {
+            (
+                std::cmp::Reverse(class.creation_timestamp.map(|time| time.seconds)),
+                class.name.clone(),
+            )
+        });
+        *class = newest.map(|class| class.name.clone());
     }
     (annotated? != *class.as_ref()?).then(|| {
         let message = format!(

@@ -137,7 +137,9 @@ pub(super) fn path(names: &[&str], operations: &[(&str, Value)]) -> Value {
         .iter()
         .map(|(method, operation)| ((*method).to_owned(), operation.clone()))
         .collect();
-    path.insert("parameters".into(), names.iter().map(parameter).collect());
+    if !names.is_empty() {
+        path.insert("parameters".into(), names.iter().map(parameter).collect());
+    }
     path.into()
 }
 

@@ -206,6 +206,7 @@ async fn authorize<'a>(
     let fields = query.text("fieldSelector").parse().unwrap_or_default();
     let access = route.access(path, (method, query), selected_name(&fields));
     let mut operations = api.authorize(requester.clone(), &access).await?;
+    route.check_timeout(query)?;
     if let Some(custom) = custom {
         operations = operations.in_version(custom);
     }

@@ -1,6 +1,8 @@
 //! What a path names, and the right that a request for it needs. The right is decided before anything else happens.
 
 use bosun_core::access::rbac::{AccessRequest, AccessTarget};
+use bosun_core::cron;
+use bosun_core::refusal::Refusal;
 use http::Method;
 
 use super::absent_kinds::AbsentKindPath;
@@ -94,6 +96,8 @@ impl<'a> Route<'a> {
             Self::Objects(resource) => resource.target(),
         };
         let verb = match &mut target {
+            // The answer is 404, by which programs find out what is served. Discovery tells the same.
+            AccessTarget::Path(_) if path.starts_with("/apis/") && path.matches('/').count() > 3 => "get",
             AccessTarget::Path(_) => verb_for_path(method),
             AccessTarget::Object(_) if self.opens_stream() => "create",
             AccessTarget::Object(_) if matches!(self, Self::Proxy(_)) && *method == Method::HEAD => "get",
@@ -107,6 +111,23 @@ impl<'a> Route<'a> {
             }
         };
         AccessRequest { verb, target }
+    }
+
+    /// Refuses a `timeout` that is no duration. Like Kubernetes, this spares requests that may last.
+    pub(super) fn check_timeout(&self, query: &Query) -> Result<(), Refusal> {
+        let timeout = query.text("timeout").trim_start_matches('-');
+        let may_last = matches!(self, Self::Proxy(_))
+            || self.opens_stream()
+            || query.flag("watch")
+            || query.flag("follow");
+        if timeout.is_empty() || may_last {
+            return Ok(());
+        }
+        cron::duration(timeout).map(drop).map_err(|problem| {
+            Refusal::BadRequest(format!(
+                "invalid timeout specified in the request URL: {problem}; write it like 30s"
+            ))
+        })
     }
 
     /// Clients open WebSockets with GET, which many roles allow for everything.

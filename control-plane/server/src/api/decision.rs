@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bosun_core::admission::Admitted;
 use bosun_core::admission::review::{self, Operation, Request, internal_error};
+use bosun_core::admission::{self, Admitted, Patch, PatchType};
 use bosun_core::kinds::job::step;
 use bosun_core::managed_fields::STATUS;
 use bosun_core::refusal::{Refusal, ReviewRefusal};
@@ -162,6 +162,41 @@ impl Operations {
         .map(drop)
     }
 
+    /// gRPC has no subresource `scale`, so `bosun scale` sends a merge patch that sets only the replicas. Such a patch is first reviewed
+    /// as a write to that subresource. Returns the patch with the replicas that webhooks have chosen, and their warnings; `None` if
+    /// there is nothing to review.
+    pub(super) async fn review_scaling(
+        &self,
+        key: &Key,
+        patch: &[u8],
+        dry_run: bool,
+    ) -> Result<Option<(String, Vec<String>)>, Refusal> {
+        let stored = self.replica().snapshot();
+        let Some(mut request) = self.request(&stored, Operation::Update, key, SCALE)? else {
+            return Ok(None);
+        };
+        request.dry_run = dry_run;
+        let snapshot = self.in_request_version(stored, key).await?;
+        let Some((mut patch, scaled)) = scaled_by(&snapshot, key, patch) else {
+            return Ok(None);
+        };
+        let unchecked: AdmitObject<'_> = &|_, object, _| {
+            Ok(Admitted {
+                writes: Vec::new(),
+                object,
+                warnings: Vec::new(),
+            })
+        };
+        let review = self.review_object(&snapshot, key, *request, scaled, unchecked);
+        let reviewed = in_time(Instant::now(), review).await?;
+        let replicas = scale::of(&snapshot, &reviewed.object)?
+            .spec
+            .unwrap_or_default()
+            .replicas;
+        json_patch::merge(&mut patch, &scale::patch(&snapshot, &reviewed.object, replicas)?);
+        Ok(Some((patch.to_string(), reviewed.warnings)))
+    }
+
     /// Stored times have whole seconds, and the answer shows the object as stored.
     fn stored_now(&self) -> Time {
         self.replica().now().whole_seconds()
@@ -275,6 +310,15 @@ fn is_retry_of_run(request: &Request, admitted: &Admitted) -> bool {
     request.operation == Operation::Create
         && admitted.writes.len() > 1
         && step::run_of(admitted.object.metadata()).is_some()
+}
+
+/// A merge patch and its result, if the patch sets only the replicas in the spec.
+fn scaled_by(snapshot: &Snapshot, key: &Key, patch: &[u8]) -> Option<(Value, Object)> {
+    let (scaled, _) =
+        admission::patched_in(snapshot, snapshot.get(key)?, &Patch::new(PatchType::Merge, patch)).ok()?;
+    let only_replicas = scale::patch(snapshot, &scaled, scale::replicas(snapshot, &scaled)?).ok()?;
+    let patch: Value = serde_json::from_slice(patch).ok()?;
+    (patch["spec"] == only_replicas["spec"]).then_some((patch, scaled))
 }
 
 /// An object as the subresource of the request shows it.

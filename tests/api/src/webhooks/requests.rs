@@ -137,3 +137,40 @@ async fn an_error_in_a_match_condition_follows_the_failure_policy() {
     check(http, CONDITIONS).await;
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_grpc_patch_of_the_replicas_is_also_reviewed_as_a_scale() {
+    let (server, http) = start().await;
+    let key = server
+        .create(workload("ReplicaSet", "r", 0, Value::Null))
+        .await
+        .key();
+    let scaling = json!({"spec": {"replicas": 9}});
+    let other = json!({"spec": {"minReadySeconds": 1}});
+    let send = |patch| {
+        soon(
+            server
+                .client
+                .patch(&key, bosun_client::PatchKind::Merge, patch, false),
+        )
+    };
+    configure(http, "mutating", "replicas", "*/scale", json!({})).await;
+    assert_eq!(
+        send(&other).await.unwrap().object.to_json()["spec"]["replicas"],
+        0
+    );
+    assert_eq!(
+        send(&scaling).await.unwrap().object.to_json()["spec"]["replicas"],
+        2
+    );
+    for (resource, seen) in [
+        ("replicasets/scale", "scale v1 Scale"),
+        ("replicasets", "- v1 ReplicaSet"),
+    ] {
+        configure(http, "validating", "echo", resource, json!({})).await;
+        let refusal = send(&scaling).await.unwrap_err().to_string();
+        assert!(refusal.contains(seen), "{refusal}");
+        check(http, "DELETE HOOKS/validatingwebhookconfigurations/echo => 200").await;
+    }
+    server.stop().await;
+}

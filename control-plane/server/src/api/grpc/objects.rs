@@ -202,10 +202,23 @@ impl Objects for ObjectsService {
                 )));
             }
         };
-        let patch = Patch::new(patch_type, &request.patch);
+        let scaling = if matches!(patch_type, PatchType::Merge) && !request.status {
+            Box::pin(operations.review_scaling(&key, &request.patch, request.dry_run))
+                .await
+                .map_err(status_of)?
+        } else {
+            None
+        };
+        let (text, warnings) = scaling.unzip();
+        let patch = Patch::new(
+            patch_type,
+            text.as_ref().map_or(&request.patch[..], String::as_bytes),
+        );
         let options = WriteOptions::dry_run(request.dry_run);
         let patched = operations.patch(author.request_id, &key, &patch, request.status, &options);
-        written(patched.await)
+        let mut patched = patched.await.map_err(status_of)?;
+        patched.warnings.extend(warnings.unwrap_or_default());
+        written(Ok(patched))
     }
 
     async fn server_side_apply(

@@ -3,11 +3,12 @@
 //! In Kubernetes, a pod that names no account gets a token. Here somebody has to ask for it: released programs in pods choose their
 //! cluster by whether a token is there, and a token costs each short task a signature and a volume.
 
-use bosun_proto::core_v1::{Namespace, PodSpec, ServiceAccount};
+use bosun_proto::core_v1::{Namespace, Pod, PodSpec, ServiceAccount};
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Kind, Object, Resource as _};
 
-use crate::kinds::pod::token_volume;
+use crate::kinds::pod::{self, token_volume};
+use crate::kinds::template;
 use crate::plan::PLAN_OBJECTS_MAX;
 use crate::state::{Snapshot, Write};
 
@@ -69,17 +70,30 @@ pub(super) fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) 
     }
 }
 
-/// Hides from mutating webhooks that [`resolve`] has withheld the token, so that a pod gets one if a webhook names its account.
-/// `asked` is the spec as its author wrote it.
-pub fn before_webhooks(asked: &PodSpec, spec: &mut PodSpec) {
-    if names_none(asked) {
-        spec.automount_service_account_token = asked.automount_service_account_token;
+/// Hides from mutating webhooks that [`resolve`] has withheld the token of a new pod, so that the pod gets one if a webhook names its
+/// account. `asked` is the client's pod, or the pod's owner. Returns whether a changed pod needs [`after_webhooks`].
+pub fn before_webhooks(snapshot: &Snapshot, asked: &Object, object: &mut Object) -> bool {
+    let asked = match asked {
+        Object::Pod(asked) => asked.spec.as_deref(),
+        _ => template(asked).and_then(|template| template.spec.as_deref()),
+    };
+    let (Some(asked), Some(new)) = (asked, Pod::from_object_mut(object)) else {
+        return false;
+    };
+    let is_withheld = names_none(asked)
+        && asked.automount_service_account_token.is_none()
+        && refuses_default(pod::spec(new))
+        && !wants_default_token(snapshot, &new.metadata().namespace, asked);
+    if is_withheld {
+        new.spec.get_or_insert_default().automount_service_account_token = None;
     }
+    is_withheld
 }
 
 /// Takes back the name that [`resolve`] has filled in, which it would now take for a request for the token.
-pub fn after_webhooks(asked: &PodSpec, spec: &mut PodSpec) {
-    if names_none(asked) && spec.service_account_name == NAME {
+pub fn after_webhooks(object: &mut Object) {
+    let spec = Pod::from_object_mut(object).and_then(|new| new.spec.as_deref_mut());
+    if let Some(spec) = spec.filter(|spec| spec.service_account_name == NAME) {
         set_name(spec, "");
     }
 }
@@ -89,7 +103,7 @@ pub fn earlier_specs(spec: &PodSpec) -> Vec<PodSpec> {
     let mut spec = spec.clone();
     token_volume::remove(&mut spec);
     let mut specs = vec![spec.clone()];
-    if spec.service_account_name == NAME && spec.automount_service_account_token == Some(false) {
+    if refuses_default(&spec) {
         set_name(&mut spec, "");
         specs.push(spec.clone());
         spec.automount_service_account_token = None;
@@ -115,6 +129,10 @@ fn wants_default_token(snapshot: &Snapshot, namespace: &str, spec: &PodSpec) -> 
     };
     let by_pod = spec.automount_service_account_token;
     by_pod.or_else(by_account).or_else(by_cluster) == Some(true)
+}
+
+fn refuses_default(spec: &PodSpec) -> bool {
+    spec.service_account_name == NAME && spec.automount_service_account_token == Some(false)
 }
 
 fn names_none(spec: &PodSpec) -> bool {

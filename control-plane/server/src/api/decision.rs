@@ -236,7 +236,9 @@ impl Operations {
             let stored = snapshot
                 .get(key)
                 .filter(|_| request.operation == Operation::Update);
-            let candidate = review::candidate(snapshot, stored, object.clone())?;
+            let mut candidate = review::candidate(snapshot, stored, object.clone())?;
+            let is_withheld = stored.is_none()
+                && admission::default_account::before_webhooks(snapshot, &object, &mut candidate);
             request.object = document(snapshot, &request, &candidate)?;
             if let Some(stored) = stored {
                 request.old_object = document(snapshot, &request, stored)?;
@@ -244,6 +246,9 @@ impl Operations {
             let review = Review::new(self.webhooks(), snapshot, Some(self)).audited_in(self.audited());
             if review.mutate(&mut request, OnFailure::FollowPolicy).await? {
                 object = changed(snapshot, &mut request, &candidate)?;
+                if is_withheld {
+                    admission::default_account::after_webhooks(&mut object);
+                }
             }
             let now = self.stored_now();
             let mut admitted = admit(snapshot, object, now)?;

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bosun_core::access::rbac::Subject;
-use bosun_core::admission::policies;
 use bosun_core::admission::review::{self, Answer, Operation, Request, Webhook, internal_error};
+use bosun_core::admission::{default_account, policies};
+use bosun_core::kinds::controller_of;
 use bosun_core::refusal::{Refusal, ReviewRefusal};
 use bosun_core::state::Snapshot;
 use bosun_proto::custom::split_api_version;
@@ -98,12 +99,19 @@ impl<'a> Review<'a> {
         now: Time,
     ) -> Result<Object, Refusal> {
         let mut request = Request::new(Operation::Create, &object, user.clone());
-        (request.object, request.dry_run) = (object.to_json(), dry_run);
+        let owner = controller_of(object.metadata()).and_then(|owner| self.snapshot.by_uid(&owner.uid));
+        let mut candidate = object.clone();
+        let is_withheld =
+            owner.is_some_and(|owner| default_account::before_webhooks(self.snapshot, owner, &mut candidate));
+        (request.object, request.dry_run) = (candidate.to_json(), dry_run);
         if self.mutate(&mut request, on_failure).await? {
-            let changed = review::read_changed(&object, request.object.take())?;
+            let mut changed = review::read_changed(&object, request.object.take())?;
+            if is_withheld {
+                default_account::after_webhooks(&mut changed);
+            }
             object = review::readmit(self.snapshot, &object, changed, now)?;
-            request.object = object.to_json();
         }
+        request.object = object.to_json();
         review::check_created(self.snapshot, &object)?;
         self.validate(request, on_failure).await?;
         Ok(object)

@@ -153,11 +153,20 @@ fn the_agent_gets_a_token_volume_that_is_mounted_elsewhere() {
 fn a_webhook_decides_on_the_token_like_the_author() {
     let snapshot = with_accounts().snapshot();
     let check = |fields: &str, webhook: fn(&mut PodSpec)| {
-        let mut spec = admitted(&snapshot, asked(fields));
-        default_account::before_webhooks(&asked(fields), &mut spec);
-        webhook(&mut spec);
-        default_account::after_webhooks(&asked(fields), &mut spec);
-        summary(&admitted(&snapshot, spec))
+        let sent = objects_from_yaml(&manifest(fields)).unwrap().remove(0);
+        let mut object = admission::review::candidate(&snapshot, None, sent.clone()).unwrap();
+        let is_withheld = default_account::before_webhooks(&snapshot, &sent, &mut object);
+        webhook(
+            Pod::from_object_mut(&mut object)
+                .unwrap()
+                .spec
+                .as_deref_mut()
+                .unwrap(),
+        );
+        if is_withheld {
+            default_account::after_webhooks(&mut object);
+        }
+        summary(&admitted(&snapshot, spec_of(&object)))
     };
     let names = |spec: &mut PodSpec| spec.service_account_name = "robot".into();
     let refuses = |spec: &mut PodSpec| spec.automount_service_account_token = Some(false);

@@ -98,6 +98,41 @@ async fn the_changed_objects_of_controllers_are_admitted_again() {
 }
 
 #[tokio::test]
+async fn a_changed_pod_gets_a_token_only_if_the_webhook_names_its_account() {
+    let (server, http) = start().await;
+    configure(http, "mutating", "patch", "pods", json!({})).await;
+    check(
+        http,
+        r#"POST CORE/serviceaccounts {"metadata": {"name": "robot"}} => 201"#,
+    )
+    .await;
+    for (name, operation, has_token) in [
+        ("named", add("/spec/serviceAccountName", json!("robot")), true),
+        ("injected", add("/spec/volumes/-", json!({"name": "v"})), false),
+    ] {
+        let set = workload("ReplicaSet", name, 1, operation);
+        let mut bare = idle_pod(&format!("bare-{name}"));
+        bare["metadata"]["annotations"] = set["metadata"]["annotations"].clone();
+        server.create(bare).await;
+        server.create(set).await;
+        for part in [format!("bare-{name}"), format!(r#""app":"{name}""#)] {
+            let pod = until(http, "CORE/pods", &[&part]).await;
+            assert_eq!(
+                pod["spec"].to_string().contains("kube-api-access-"),
+                has_token,
+                "{pod}"
+            );
+            assert_eq!(
+                pod["spec"]["automountServiceAccountToken"].is_null(),
+                has_token,
+                "{pod}"
+            );
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn a_refused_pipeline_run_stays_due_and_its_retry_is_reviewed_whole() {
     let (server, http) = start().await;
     let of_second = json!({"objectSelector": {"matchLabels": {"step": "second"}}});

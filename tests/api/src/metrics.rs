@@ -219,6 +219,32 @@ async fn a_server_tells_about_itself_its_objects_and_its_nodes() {
     server.stop().await;
 }
 
+#[tokio::test]
+async fn the_proxy_of_a_node_has_the_metrics_of_a_kubelet() {
+    let server = TestServer::start().await;
+    let (agent, _) = Agent::start(&server).await;
+    for (path, metric) in [
+        ("NODE/proxy/metrics", Some("kubelet_running_pods")),
+        ("NODE:10250/proxy/metrics/cadvisor", Some("machine_cpu_cores")),
+        (
+            "https:NODE:/proxy/metrics/resource/",
+            Some("node_cpu_usage_seconds_total"),
+        ),
+        ("NODE:9100/proxy/metrics", None),
+        ("NODE/proxy/stats/summary", None),
+        ("unknown/proxy/metrics", None),
+    ] {
+        agent.measured(Some(NodeUsage::default())).await.expect("heard");
+        let path = format!("/api/v1/nodes/{}", path.replace("NODE", NODE));
+        let answer = server.http().get(&path).await;
+        match metric {
+            Some(metric) => assert_eq!(read(&answer.text)[metric].samples.len(), 1, "{path}"),
+            None => assert_eq!(answer.code, StatusCode::NOT_FOUND, "{path}"),
+        }
+    }
+    server.stop().await;
+}
+
 /// A collector that discards all spans.
 #[derive(Debug)]
 struct DiscardingCollector;

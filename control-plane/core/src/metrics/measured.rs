@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::node::{ContainerUsage, NodeUsage};
 
 use super::containers::image_of;
@@ -79,9 +79,15 @@ impl Measured for HeardNode {
 
 /// A measured container.
 pub(super) struct MeasuredContainer {
-    pod: Arc<Pod>,
+    pub(super) pod: Arc<Pod>,
     node: String,
-    usage: ContainerUsage,
+    pub(super) usage: ContainerUsage,
+}
+
+impl MeasuredContainer {
+    pub(super) fn status(&self) -> Option<&ContainerStatus> {
+        container_status(&self.pod, &self.usage.container)
+    }
 }
 
 impl Measured for MeasuredContainer {
@@ -108,7 +114,7 @@ impl Measured for MeasuredContainer {
     /// The labels of cAdvisor, and the node. There it comes from the agent that is asked.
     fn push_labels(&self, labels: &mut String) {
         let (metadata, name) = (self.pod.metadata(), &self.usage.container);
-        let id = container_status(&self.pod, name).map_or("", |status| &status.container_id);
+        let id = self.status().map_or("", |status| &status.container_id);
         push_label(labels, "container", name);
         push_label(labels, "id", id);
         push_label(labels, "image", image_of(&self.pod, name));

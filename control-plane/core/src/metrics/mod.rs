@@ -6,6 +6,7 @@ mod configuration;
 mod containers;
 mod deployments;
 mod disruption_budgets;
+mod kubelet;
 mod measured;
 mod network;
 mod nodes;
@@ -31,6 +32,7 @@ use bosun_proto::policy_v1::PodDisruptionBudget;
 use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::{Resource, Time};
 
+pub use kubelet::KubeletEndpoint;
 pub use measured::HeardNode;
 pub use text::{MetricType, MetricsText, Samples};
 

@@ -244,8 +244,8 @@ fn is_logged(request: &AccessRequest<'_>) -> bool {
         AccessTarget::Path(path) => !reads && !is_discovery_call(path),
         AccessTarget::Object(object) => match (object.group, object.resource) {
             ("", "secrets") => true,
-            // Only the pod knows what a GET does there.
-            ("", _) if object.subresource == "proxy" => true,
+            // Only the pod knows what a GET does there. The proxy of a node has only metrics, whose scrapes would fill the log.
+            ("", "pods" | "services") if object.subresource == "proxy" => true,
             // They only ask something, although the verb is `create`.
             ("authentication.k8s.io" | "authorization.k8s.io", _) => false,
             // Programs renew their Leases every few seconds, and would soon fill the log.

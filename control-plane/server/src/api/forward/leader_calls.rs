@@ -47,6 +47,7 @@ pub(super) fn leader_call(method: &Method, path: &str) -> Option<LeaderCall> {
         // Resource usage is in the leader's memory.
         Protocol::Rest if rest::is_metrics_path(path.trim_end_matches('/')) => Some(LeaderCall::Idempotent),
         Protocol::Rest if rest::is_claims_report(path.trim_end_matches('/')) => Some(LeaderCall::Idempotent),
+        Protocol::Rest if rest::NodeProxyPath::parse(path).is_some() => Some(LeaderCall::Idempotent),
         Protocol::Rest => rest_call(method, &rest::objects_at(path)?),
     }
 }
@@ -150,6 +151,11 @@ mod tests {
             (Method::GET, pod, None),
             (Method::POST, "/api/v1/namespaces/a/pods/b/proxy", None),
             (Method::POST, "/api/v1/namespaces/a/pods/b/proxy/c", None),
+            (
+                Method::GET,
+                "/api/v1/nodes/n/proxy/metrics",
+                Some(LeaderCall::Idempotent),
+            ),
             (Method::GET, log, Some(LeaderCall::Subscription)),
             (Method::POST, pods, Some(LeaderCall::Write)),
             (Method::PUT, pod, Some(LeaderCall::Write)),

@@ -167,6 +167,7 @@ pub(super) fn part_kind<'a>(
             [group, version, kind]
         }
         Subresource::Proxy if kind == "Pod" => ["", "v1", "PodProxyOptions"],
+        Subresource::Proxy if kind == "Node" => ["", "v1", "NodeProxyOptions"],
         Subresource::Proxy => ["", "v1", "ServiceProxyOptions"],
         Subresource::Scale => ["autoscaling", "v1", "Scale"],
         Subresource::Eviction => ["policy", "v1", "Eviction"],

@@ -12,6 +12,7 @@ mod fuzzing;
 mod job_records;
 mod json_reader;
 mod metrics;
+mod node_proxy;
 mod openapi;
 mod page;
 mod pod_streams;
@@ -65,6 +66,7 @@ use custom_resources::CustomPath;
 #[cfg(feature = "testing")]
 pub use fuzzing::{address, objects};
 pub(crate) use metrics::is_metrics_path;
+pub(crate) use node_proxy::NodeProxyPath;
 pub(crate) use pod_streams::ForwardedObjects;
 use pod_streams::StreamClient;
 use query::Query;
@@ -179,6 +181,7 @@ impl RestServer {
                     .await
             }
             Route::Proxy(wanted) => Box::pin(rest.proxy(&wanted, head, body)).await,
+            Route::NodeProxy(wanted) => Box::pin(rest.node_proxy(&wanted, &head.method)).await,
             Route::Report(wanted) => rest.report(&wanted, &head.method, &query).await,
             Route::Custom(custom) => Ok(rest.custom_objects(custom.objects, query, head, body).await),
             Route::Objects(target) => rest.respond_about_objects(target, query, head, body).await,

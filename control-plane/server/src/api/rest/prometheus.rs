@@ -11,7 +11,7 @@ use crate::metrics::Metrics;
 
 pub(super) const PATH: &str = "/metrics";
 
-const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The parameter with the name of a metric. It may be there several times. Source: the libraries of Prometheus.
 const NAME: &str = "name[]";
 

@@ -35,7 +35,7 @@ pub(crate) enum Subresource {
     Token,
     /// `spec.ephemeralContainers` of a pod.
     EphemeralContainers,
-    /// Passes HTTP requests on to a pod. [`super::proxy`] parses its paths.
+    /// Passes HTTP requests on to a pod, or has the metrics of a node. [`super::proxy`] and [`super::node_proxy`] parse its paths.
     Proxy,
 }
 
@@ -115,7 +115,7 @@ impl Subresource {
             | Self::Attach
             | Self::PortForward
             | Self::EphemeralContainers => kind == Kind::Pod,
-            Self::Proxy => matches!(kind, Kind::Pod | Kind::Service),
+            Self::Proxy => matches!(kind, Kind::Node | Kind::Pod | Kind::Service),
             Self::Finalize => kind == Kind::Namespace,
             Self::Token => kind == Kind::ServiceAccount,
         }

@@ -10,6 +10,7 @@ use super::access_reviews::ReviewPath;
 use super::custom_resources::CustomPath;
 use super::job_records::JobRecordsPath;
 use super::metrics::MetricsPath;
+use super::node_proxy::NodeProxyPath;
 use super::page::PagePath;
 use super::prometheus;
 use super::proxy::ProxyPath;
@@ -39,6 +40,8 @@ pub(super) enum Route<'a> {
     Custom(CustomPath<'a>),
     /// A program in a pod.
     Proxy(ProxyPath),
+    /// The metrics of a node.
+    NodeProxy(NodeProxyPath<'a>),
     /// Stored objects.
     Objects(ResourcePath),
 }
@@ -70,6 +73,9 @@ impl<'a> Route<'a> {
         if let Some(proxy) = ProxyPath::parse(path) {
             return Self::Proxy(proxy);
         }
+        if let Some(proxy) = NodeProxyPath::parse(path) {
+            return Self::NodeProxy(proxy);
+        }
         if path == prometheus::PATH {
             return Self::Prometheus;
         }
@@ -91,6 +97,7 @@ impl<'a> Route<'a> {
             Self::Metrics(metrics) => metrics.target(),
             Self::JobRecords(records) => records.target(),
             Self::Proxy(proxy) => proxy.target(),
+            Self::NodeProxy(proxy) => proxy.target(),
             Self::Report(report) => return report.access(),
             Self::Custom(custom) => custom.target(),
             Self::Objects(resource) => resource.target(),
@@ -208,6 +215,7 @@ GET /apis/example.com/v1/widgets?watch=1 => watch widgets.example.com
 PUT /apis/example.com/v2/namespaces/shop/widgets/a/scale => update widgets.example.com/scale "a"
 DELETE /apis/example.com/v1/namespaces/shop/widgets => deletecollection widgets.example.com
 GET /apis/example.com/v1 => get /apis/example.com/v1
+GET /api/v1/nodes/n/proxy/metrics/cadvisor => get nodes/proxy "n"
 GET /version => get /version
 GET /metrics => get /metrics
 POST /api/v1 => post /api/v1

@@ -253,6 +253,15 @@ impl Sessions {
         heard.collect()
     }
 
+    /// One of [`Self::heard_nodes`].
+    pub(crate) fn heard_node(&self, node: &str, now: Instant) -> Option<HeardNode> {
+        self.lock().by_node.get(node).map(|session| HeardNode {
+            name: node.to_owned(),
+            silence: now.saturating_duration_since(session.last_heard),
+            usage: session.usage.clone(),
+        })
+    }
+
     /// The nodes that were heard since the last call, and when. It is called ten times a second, so it does not return all nodes.
     pub(super) fn newly_heard(&self) -> Vec<(String, Instant)> {
         let mut table = self.lock();

@@ -1,12 +1,14 @@
 //! Admission webhooks, for requests and for controllers.
 
 mod controllers;
+mod deletions;
 mod requests;
 mod services;
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bosun_control_plane::{WebhookCall, WebhookClient, WebhookError};
@@ -52,7 +54,8 @@ fn answer(url: &str, body: &[u8]) -> Vec<u8> {
         "first" => {
             json!({"allowed": text("/object/metadata/annotations/batch.kubernetes.io~1job-completion-index") == "0"})
         }
-        "gate" => json!({"allowed": true}),
+        "protect" => json!({"allowed": text("/oldObject/metadata/labels/app") != "kept"}),
+        "gate" | "slow" => json!({"allowed": true}),
         "pad" => patch(&json!([add("/metadata/annotations/pad", "x".repeat(128 << 10).into())]).to_string()),
         "huge" => json!({"allowed": true, "warnings": ["x".repeat(3 << 20)]}),
         "converted" => json!({"result": {"status": "Failed", "message": "the pod was reached"}}),
@@ -85,6 +88,10 @@ impl WebhookClient for Webhooks {
             return Box::pin(pending());
         }
         Box::pin(async move {
+            if call.url.contains("/slow") {
+                let never = String::from_utf8_lossy(&call.body).contains("never-answered");
+                tokio::time::sleep(Duration::from_millis(if never { 60_000 } else { 500 })).await;
+            }
             if call.url.contains("/gate") {
                 GATE_CALLED.notify_one();
                 GATE_OPENED.notified().await;

@@ -117,6 +117,8 @@ pub(crate) struct Notes {
     pub(crate) restored: Option<Duration>,
     /// The uids of the objects that the validating webhook has allowed.
     pub(crate) approved: BTreeSet<String>,
+    /// The uids of the objects that have gone with their namespace, under a webhook for deletions.
+    pub(crate) emptied: BTreeSet<String>,
     /// The last acknowledged count of the custom object that counts.
     pub(crate) counted: Option<u64>,
     /// A custom object that was still there after its definition had been deleted and created again.

@@ -312,3 +312,45 @@ async fn a_dead_webhook_lets_only_its_own_unchanged_pods_pass() {
     assert_eq!(count(http, "CORE/pods").await, 1);
     server.stop().await;
 }
+
+#[tokio::test]
+async fn the_namespace_judges_a_pod_as_the_mutating_webhooks_leave_it() {
+    let (server, http) = start().await;
+    let of_mended = json!({"objectSelector": {"matchLabels": {"app": "mended"}}});
+    configure(http, "mutating", "patch", "pods", of_mended).await;
+    check(http, r#"MERGE CORE {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "baseline"}}} => 200
+        POST CORE/limitranges {"metadata": {"name": "l"}, "spec": {"limits": [{"type": "Container", "default": {"memory": "1Mi"}}]}} => 201
+        POST CORE/resourcequotas {"metadata": {"name": "q"}, "spec": {"hard": {"requests.cpu": "1"}}} => 201"#).await;
+    let spec = |requests: Value| {
+        let mut spec = idle_pod("")["spec"].take();
+        spec["containers"][0]["resources"] = json!({"requests": requests});
+        spec
+    };
+    let good = spec(json!({"cpu": "10m"}));
+    let mut insecure = good.clone();
+    insecure["hostPID"] = true.into();
+    for (name, asked, reason) in [
+        // Only the first pod fits as the template has it.
+        ("whole-quota", spec(json!({"cpu": "1"})), "exceeded quota"),
+        ("beyond-quota", spec(json!({"cpu": "2"})), "exceeded quota"),
+        ("insecure", insecure, "baseline"),
+        ("no-request", spec(json!({})), "must specify"),
+        (
+            "beyond-default",
+            spec(json!({"cpu": "10m", "memory": "2Mi"})),
+            "LimitRange",
+        ),
+    ] {
+        for (app, expected) in [("mended", r#""fullyLabeledReplicas":2"#), ("plain", reason)] {
+            let name = format!("{app}-{name}");
+            let mut set = workload("ReplicaSet", app, 2, add("/spec", good.clone()));
+            set["metadata"]["name"] = name.as_str().into();
+            set["spec"]["template"]["spec"] = asked.clone();
+            server.create(set).await;
+            until(http, "APPS/replicasets", &[&name, expected]).await;
+        }
+        check(http, &format!("DELETE APPS/replicasets/plain-{name} => 200")).await;
+    }
+    assert_eq!(count(http, "CORE/pods").await, 10);
+    server.stop().await;
+}

@@ -174,3 +174,24 @@ async fn a_grpc_patch_of_the_replicas_is_also_reviewed_as_a_scale() {
     }
     server.stop().await;
 }
+
+#[tokio::test]
+async fn each_call_gets_its_whole_time_after_a_timeout() {
+    let (server, http) = start().await;
+    configure(
+        http,
+        "validating",
+        "slow",
+        "secrets",
+        json!({"timeoutSeconds": 3}),
+    )
+    .await;
+    check(
+        http,
+        r#"POST CORE/secrets {"metadata": {"name": "never-answered"}} => 500 deadline exceeded"#,
+    )
+    .await;
+    let create = r#"POST CORE/secrets {"metadata": {"generateName": "s"}} => 201"#;
+    futures::future::join_all((0..12).map(|_| check(http, create))).await;
+    server.stop().await;
+}

@@ -1,4 +1,4 @@
-//! No pod or Job gets past its webhooks, and no pod is mutated twice, whichever leader dies during a review.
+//! No pod, Job or deletion gets past its webhooks, and no pod is mutated twice, whichever leader dies during a review.
 
 use bosun_core::kinds::pod;
 use bosun_proto::{Kind, Object};
@@ -7,6 +7,11 @@ use crate::evidence::{Evidence, Notes};
 use crate::workload::webhooks::{INJECTED, NAMESPACE};
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+    if let Some(uid) = notes.emptied.difference(&notes.approved).next() {
+        return Err(format!(
+            "the validating webhook has not allowed the deletion of {uid}"
+        ));
+    }
     let objects = notes.seen.iter().map(|seen| &seen.object);
     for object in objects.filter(|object| object.metadata().namespace == NAMESPACE) {
         if matches!(object.kind(), Kind::Pod | Kind::Job) && !notes.approved.contains(&object.metadata().uid)

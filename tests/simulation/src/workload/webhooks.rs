@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bosun_client::Client;
 use bosun_control_plane::{WebhookCall, WebhookClient, WebhookError};
 use bosun_controllers::notifications::WebhookRequest;
-use bosun_proto::Object;
+use bosun_proto::meta_v1::DeleteOptions;
+use bosun_proto::{Key, Kind, Object};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -21,16 +23,87 @@ use crate::settings::CRON_PERIOD;
 use crate::world::{Trace, elapsed};
 
 pub(crate) const NAMESPACE: &str = "reviewed";
+/// The namespace that the operator deletes.
+const EMPTIED: &str = "emptied";
 /// The mutating webhook adds this variable to each pod.
 pub(crate) const INJECTED: &str = "INJECTED";
 /// A CronJob that fired for minutes would make a long run costly.
 const FIRING_MAX: Duration = Duration::from_secs(12);
 
 pub(super) async fn run_reviewed_jobs(operator: &Operator) {
-    operator.create_namespace(NAMESPACE).await;
-    operator.create(&configuration("Mutating", &["pods"])).await;
+    futures::future::join(Box::pin(run_jobs(operator)), Box::pin(delete_namespace(operator))).await;
+}
+
+/// The webhook never allows the deletion of an object with a label, so the namespace ends only after the operator has removed that.
+async fn delete_namespace(operator: &Operator) {
+    operator.create_namespace(EMPTIED).await;
     operator
-        .create(&configuration("Validating", &["pods", "jobs"]))
+        .create(&configuration(
+            "Validating",
+            EMPTIED,
+            "DELETE",
+            &["serviceaccounts"],
+        ))
+        .await;
+    let account = |name: &str, labels: Value| {
+        object(
+            json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name, "namespace": EMPTIED, "labels": labels}}),
+        )
+    };
+    let kept = operator.create(&account("kept", json!({"kept": "yes"}))).await;
+    let plain = operator.create(&account("plain", json!({}))).await;
+    let namespace = Key::new(Kind::Namespace, "", EMPTIED);
+    operator.delete(&namespace, &DeleteOptions::default()).await;
+    until_gone(operator, &plain.key()).await;
+    let key = &kept.key();
+    let release = &json!({"metadata": {"labels": null}});
+    let merge = |client: Client| async move {
+        match client
+            .patch(key, bosun_client::PatchKind::Merge, release, false)
+            .await
+        {
+            // The answer to an earlier attempt was lost.
+            Err(error) if error.is_not_found() => Ok(()),
+            patched => patched.map(drop),
+        }
+    };
+    operator.until_done(merge).await;
+    until_gone(operator, &namespace).await;
+    operator
+        .evidence
+        .notes()
+        .emptied
+        .extend([kept, plain].map(|gone| gone.metadata().uid.clone()));
+}
+
+async fn until_gone(operator: &Operator, key: &Key) {
+    let exists = |client: Client| async move {
+        match client.get(key).await {
+            Err(error) if error.is_not_found() => Ok(false),
+            found => found.map(|_| true),
+        }
+    };
+    while operator.until_done(exists).await {
+        sleep(Duration::from_millis(500)).await;
+    }
+}
+
+async fn run_jobs(operator: &Operator) {
+    operator.create_namespace(NAMESPACE).await;
+    // Only the mutating webhook gives pods the request that this quota demands.
+    let quota = json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "memory", "namespace": NAMESPACE},
+        "spec": {"hard": {"requests.memory": "1Gi"}}});
+    operator.create(&object(quota)).await;
+    operator
+        .create(&configuration("Mutating", NAMESPACE, "CREATE", &["pods"]))
+        .await;
+    operator
+        .create(&configuration(
+            "Validating",
+            NAMESPACE,
+            "CREATE",
+            &["pods", "jobs"],
+        ))
         .await;
     let submitted = Submitted {
         completions: 4,
@@ -61,16 +134,16 @@ pub(super) async fn run_reviewed_jobs(operator: &Operator) {
         .await;
 }
 
-fn configuration(role: &str, resources: &[&str]) -> Object {
+fn configuration(role: &str, namespace: &str, operation: &str, resources: &[&str]) -> Object {
     object(json!({
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": format!("{role}WebhookConfiguration"),
-        "metadata": {"name": "played"},
+        "metadata": {"name": namespace},
         "webhooks": [{
             "name": "played.example.com",
             "clientConfig": {"url": format!("https://played.example.com/{role}")},
-            "rules": [{"operations": ["CREATE"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": resources}],
-            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": NAMESPACE}},
+            "rules": [{"operations": [operation], "apiGroups": ["*"], "apiVersions": ["*"], "resources": resources}],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
             "admissionReviewVersions": ["v1"],
             "sideEffects": "None",
             "timeoutSeconds": 1,
@@ -129,16 +202,27 @@ impl WebhookClient for PlayedWebhooks {
             let allowed = self.verdict().await?;
             let mut review: Value = serde_json::from_slice(&call.body).expect("a review is JSON");
             let request = review["request"].take();
+            let allowed = allowed && request["oldObject"]["metadata"]["labels"]["kept"].is_null();
             review["response"] = json!({"uid": request["uid"], "allowed": allowed});
             if allowed && call.url.contains("Mutating") {
                 let variables = &request["object"]["spec"]["containers"][0]["env"];
                 let mut variables = variables.as_array().cloned().unwrap_or_default();
                 variables.push(json!({"name": INJECTED, "value": "yes"}));
-                let patch = json!([{"op": "add", "path": "/spec/containers/0/env", "value": variables}]);
+                let mut resources = request["object"]["spec"]["containers"][0]["resources"].clone();
+                resources["requests"]["memory"] = "0".into();
+                let patch = json!([
+                    {"op": "add", "path": "/spec/containers/0/env", "value": variables},
+                    {"op": "add", "path": "/spec/containers/0/resources", "value": resources},
+                ]);
                 review["response"]["patchType"] = "JSONPatch".into();
                 review["response"]["patch"] = BASE64_STANDARD.encode(patch.to_string()).into();
             } else if allowed {
-                let uid = request["object"]["metadata"]["uid"].as_str().unwrap_or_default();
+                let part = if request["operation"] == "DELETE" {
+                    "oldObject"
+                } else {
+                    "object"
+                };
+                let uid = request[part]["metadata"]["uid"].as_str().unwrap_or_default();
                 self.evidence.notes().approved.insert(uid.to_owned());
             }
             Ok(review.to_string().into_bytes())

@@ -15,7 +15,8 @@ use super::restart::{Restart, decide};
 pub use super::starting::{PathProblem, RETRY_AFTER, cannot_start};
 use super::starting::{start, write_files};
 use super::termination::{
-    StopOptions, begin_stop, check_deadline, check_deletion, grace, stop, stop_container, stopping_note,
+    StopOptions, begin_stop, check_deadline, check_deletion, check_os, grace, stop, stop_container,
+    stopping_note,
 };
 pub use super::termination::{evict, evict_over_limit, fence, remove, remove_surplus};
 use super::{
@@ -99,6 +100,7 @@ pub fn advance(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> Advan
     }
     if !record.stopped {
         check_deletion(record, now);
+        check_os(record, now, &mut advance);
         check_deadline(record, now, &mut advance);
         if record.is_paused() {
             pause::advance(record, now, &mut advance);
@@ -410,6 +412,7 @@ fn settle_phase(record: &mut PodRecord) {
             | Cause::Removed
             | Cause::InitFailed
             | Cause::Deadline
+            | Cause::OtherOs
             | Cause::Evicted(_)
             | Cause::OverDiskLimit
             | Cause::NodeLost

@@ -440,3 +440,20 @@ fn a_pod_whose_lease_expired_is_killed_never_restarts_and_has_the_reason() {
         ((Phase::Failed, true), String::new())
     );
 }
+
+#[test]
+fn a_pod_for_windows_fails_before_anything_starts() {
+    let of = |os: &str| {
+        life(
+            "Always",
+            &[],
+            &[container("a")],
+            &format!(r#", "os": {{"name": "{os}"}}"#),
+        )
+    };
+    assert_eq!(of("linux").step(), "start a/0");
+    let mut windows = of("windows");
+    assert_eq!(windows.step(), "");
+    let status = windows.status();
+    assert_eq!((&*status.phase, &*status.reason), ("Failed", "PodOSNotSupported"));
+}

@@ -103,6 +103,8 @@ pub enum Cause {
     InitFailed,
     /// `activeDeadlineSeconds` has passed.
     Deadline,
+    /// `spec.os` is not Linux.
+    OtherOs,
     /// It has a deletionTimestamp.
     Deleted,
     /// The machine runs short of this resource.

@@ -13,6 +13,7 @@ use bosun_runtime::{ContainerId, Ended, is_of_node};
 
 use super::network::drains_for_shutdown;
 use super::pause::Pause;
+use super::termination::{ONLY_LINUX, OS_NOT_SUPPORTED};
 use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, enforcement};
 
 /// The conditions that the agent sets. The others belong to the scheduler and the control plane.
@@ -59,6 +60,7 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
             "DeadlineExceeded",
             "the pod was active for longer than its activeDeadlineSeconds".to_owned(),
         ),
+        Some(Cause::OtherOs) => (OS_NOT_SUPPORTED, ONLY_LINUX.to_owned()),
         Some(Cause::NodeLost) => (NODE_LOST, STOPPED_BY_FENCING.to_owned()),
         // Source of the reason: the kubelet.
         Some(Cause::Shutdown) if record.phase == Phase::Failed => {

@@ -25,6 +25,10 @@ const GRACE_MAX_SECONDS: i64 = u32::MAX as i64;
 const EVICTION_GRACE: TimeDelta = TimeDelta::seconds(1);
 /// The least time between SIGTERM and SIGKILL, if the preStop hook took all of the grace period.
 const AFTER_HOOK_MIN: TimeDelta = TimeDelta::seconds(2);
+/// The reason for [`Cause::OtherOs`]. Source: the kubelet.
+pub(super) const OS_NOT_SUPPORTED: &str = "PodOSNotSupported";
+pub(super) const ONLY_LINUX: &str =
+    "spec.os.name is windows, but the node runs Linux; set it to linux, or remove it";
 
 /// Stops a pod that the control plane has replaced, or does not know any more. A pod that may run twice gets its grace period.
 pub fn remove_surplus(record: &mut PodRecord, now: WallTime) {
@@ -87,6 +91,19 @@ pub(super) fn check_deletion(record: &mut PodRecord, now: WallTime) {
     }
     record.deletion_grace = Some(grace);
     begin_stop(record, Cause::Deleted, now + TimeDelta::seconds(grace));
+}
+
+/// Fails a pod for Windows, unless an older agent has started it.
+pub(super) fn check_os(record: &mut PodRecord, now: WallTime, advance: &mut Advance) {
+    let os = record.pod.spec.as_ref().and_then(|spec| spec.os.as_ref());
+    if os.is_some_and(|os| os.name == "windows") && record.ending.is_none() && !record.has_begun() {
+        begin_stop(record, Cause::OtherOs, now);
+        advance.notes.push(Note {
+            warning: true,
+            reason: OS_NOT_SUPPORTED,
+            message: ONLY_LINUX.to_owned(),
+        });
+    }
 }
 
 pub(super) fn check_deadline(record: &mut PodRecord, now: WallTime, advance: &mut Advance) {

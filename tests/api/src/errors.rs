@@ -3,6 +3,7 @@
 use bosun_client::ApiError;
 use bosun_proto::meta_v1::Status as MetaStatus;
 use bosun_proto::{Kind, Object, api};
+use http::Method;
 use prost::Message as _;
 use serde_json::{Value, json};
 use tonic::{Code, Request, Status};
@@ -192,5 +193,47 @@ async fn the_service_of_jobs_always_has_standard_details() {
         (status.code(), &*violations[0].field),
         (Code::InvalidArgument, "work")
     );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_person_without_roles_learns_of_bad_timeouts_and_unserved_versions() {
+    let server = TestServer::start().await;
+    for (method, path, code) in [
+        (Method::GET, "/version?timeout=invalid", 400),
+        (Method::GET, "/version?timeout=0s", 200),
+        (Method::GET, "/version?timeout=3m", 200),
+        (
+            Method::POST,
+            "/apis/authentication.k8s.io/v1beta1/selfsubjectreviews",
+            404,
+        ),
+        (Method::POST, "/apis/batch/v1/namespaces/default/jobs", 403),
+    ] {
+        let answer = server
+            .http()
+            .send(method, path, &[("impersonate-user", "alice")], "")
+            .await;
+        assert_eq!(answer.code.as_u16(), code, "{path}: {}", answer.text);
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn version_zero_replaces_any_version_but_takes_no_lease() {
+    let server = TestServer::start().await;
+    for (kind, root, code) in [(Kind::ConfigMap, "api", 200), (Kind::Lease, "apis", 409)] {
+        let mut value =
+            json!({"apiVersion": kind.api_version(), "kind": kind.info().kind, "metadata": {"name": "x"}});
+        server.create(value.clone()).await;
+        value["metadata"]["resourceVersion"] = "0".into();
+        let path = format!(
+            "/{root}/{}/namespaces/default/{}/x",
+            kind.api_version(),
+            kind.info().plural
+        );
+        let answer = server.http().put_json(Method::PUT, &path, &value).await;
+        assert_eq!(answer.code.as_u16(), code, "{}", answer.text);
+    }
     server.stop().await;
 }

@@ -164,3 +164,36 @@ async fn concurrent_creates_fill_the_range_without_a_failure_or_a_duplicate() {
     );
     server.stop().await;
 }
+
+#[tokio::test]
+async fn the_default_ingress_class_is_the_newest_and_within_a_second_the_first_by_name() {
+    let server = TestServer::start().await;
+    let mut seconds = BTreeSet::new();
+    for name in ["a", "b"] {
+        let mut class = manifest(
+            Kind::IngressClass,
+            name,
+            json!({"spec": {"controller": "example.com/c"}}),
+        );
+        class["metadata"]["annotations"] = json!({"ingressclass.kubernetes.io/is-default-class": "true"});
+        seconds.insert(
+            server
+                .create(class)
+                .await
+                .metadata()
+                .creation_timestamp
+                .map(|time| time.seconds),
+        );
+    }
+    let spec = json!({"spec": {"defaultBackend": {"service": {"name": "s", "port": {"number": 80}}}}});
+    let path = "/apis/networking.k8s.io/v1/namespaces/default/ingresses";
+    let ingress = server
+        .http()
+        .put_json(Method::POST, path, &manifest(Kind::Ingress, "i", spec))
+        .await;
+    assert_eq!(
+        ingress.json()["spec"]["ingressClassName"],
+        if seconds.len() == 1 { "a" } else { "b" }
+    );
+    server.stop().await;
+}

@@ -9,7 +9,7 @@ use bosun_images_testing::{Registry, TestImage};
 use bosun_local_cluster::lab::{Lab, Machine, web_server};
 use rustix::net::sockopt::set_socket_linger;
 
-use crate::network::{Team, lab, policies};
+use crate::network::{Team, addresses, lab, policies};
 
 const IMAGE: &str = "runtimeClassName: bosun-image";
 /// A machine without an agent, which has the name server. The nodes of both clusters are 1 and 2.
@@ -141,6 +141,13 @@ fn external_clients_reach_node_ports_host_ports_and_forwarded_ports() {
         }
         team.bosun("delete pod a");
         hub.until(&format!("curl -s -m 2 http://{node}:{port} || test $? = 7"));
+    }
+}
+
+#[test]
+fn only_port_forward_reaches_the_loopback_of_a_pod() {
+    for team in [routed(), private()] {
+        addresses::check_loopback(&team, &format!("nodeName: node-1, {IMAGE}"));
     }
 }
 

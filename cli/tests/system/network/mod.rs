@@ -1,6 +1,7 @@
 //! Real packets between machines that are network namespaces. Tests whose names begin with `should` stand for the conformance
 //! tests of Kubernetes with those names.
 
+mod addresses;
 mod both_ways;
 mod builtin;
 mod failures;

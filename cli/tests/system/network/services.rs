@@ -100,6 +100,19 @@ fn should_be_able_to_create_a_functioning_node_port_service() {
 }
 
 #[test]
+fn the_external_policy_local_spares_pods_at_their_own_node() {
+    let team = Team::new();
+    team.service("type: NodePort, externalTrafficPolicy: Local");
+    team.pods(&[("a", DOCKER), ("b", PROCESS), ("c", CONTAINERD)], "");
+    for (client, node) in [("b", PROCESS), ("c", CONTAINERD)] {
+        team.bosun(&format!("label pod {client} app-"));
+        team.expect_answers("a", &team.node_port(node), "none");
+    }
+    team.expect_answers("b", &team.node_port(PROCESS), "a");
+    team.expect_answers("c", &team.node_port(CONTAINERD), "a");
+}
+
+#[test]
 fn a_node_port_does_not_take_the_port_of_another_program() {
     let team = Team::new();
     team.service("type: NodePort");

@@ -98,6 +98,15 @@ async fn containers_that_start_at_the_same_time_share_a_volume_in_memory() {
     assert_eq!(mounted(), 0);
 }
 
+#[tokio::test]
+async fn a_volume_in_memory_is_sticky() {
+    require_namespaces();
+    let mut rig = rig().await;
+    let (code, _) = run_mounting(&mut rig, 0, vec![in_memory("v")], "test -k /usr/share").await;
+    rig.runtime().stop_all().await;
+    assert_eq!(code, 0);
+}
+
 /// The first mount covered the source of the second one.
 #[tokio::test]
 async fn a_volume_may_cover_the_place_where_the_node_keeps_them() {

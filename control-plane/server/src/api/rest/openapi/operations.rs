@@ -188,3 +188,14 @@ fn type_of(parameter: &str) -> &'static str {
         _ => "string",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Go's clients drop an empty list, and then find the document changed.
+    #[test]
+    fn a_path_has_no_empty_list_of_parameters() {
+        assert_eq!(path(&[], &[]), json!({}));
+    }
+}

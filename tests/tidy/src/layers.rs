@@ -133,7 +133,7 @@ const RUNTIME: Layers = &[
         "streams",
         "volumes",
     ],
-    &["logs", "run_table"],
+    &["logs", "loopback", "run_table"],
     &["interface", "lease_enforcement", "termination_message"],
     &["freeze"],
     &["backend", "replay", "volume_copy"],

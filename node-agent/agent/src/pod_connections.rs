@@ -58,6 +58,44 @@ impl Network for PodNetwork {
     }
 }
 
+/// For probes and hooks. A pod on the node's network may listen on the address to which they go, or only on its `podIP`.
+struct ProbeNetwork {
+    network: Arc<dyn Network>,
+    probe_address: IpAddr,
+    pod_address: IpAddr,
+}
+
+/// The same host, which tries `pod_address` if `probe_address` refuses a connection.
+pub(crate) fn host_for_probes(host: &Host, probe_address: &str, pod_address: &str) -> Host {
+    let mut host = host.clone();
+    if probe_address != pod_address
+        && let (Ok(probe_address), Ok(pod_address)) = (probe_address.parse(), pod_address.parse())
+    {
+        host.network = Arc::new(ProbeNetwork {
+            network: host.network,
+            probe_address,
+            pod_address,
+        });
+    }
+    host
+}
+
+#[tonic::async_trait]
+impl Network for ProbeNetwork {
+    async fn connect(&self, address: &str) -> io::Result<Connection> {
+        match (self.network.connect(address).await, address.parse::<SocketAddr>()) {
+            (Err(error), Ok(target))
+                if error.kind() == io::ErrorKind::ConnectionRefused && target.ip() == self.probe_address =>
+            {
+                self.network
+                    .connect(&SocketAddr::new(self.pod_address, target.port()).to_string())
+                    .await
+            }
+            (connected, _) => connected,
+        }
+    }
+}
+
 fn private_socket(address: &str) -> Option<(SocketAddr, io::Result<TcpSocket>)> {
     let pod: SocketAddrV4 = address.parse().ok()?;
     Some((pod.into(), private::socket_for(*pod.ip())?))
@@ -77,6 +115,43 @@ mod tests {
     use std::slice::from_ref;
 
     use super::*;
+
+    /// Only this address accepts connections.
+    struct OneListener(&'static str);
+
+    #[tonic::async_trait]
+    impl Network for OneListener {
+        async fn connect(&self, address: &str) -> io::Result<Connection> {
+            if address != self.0 {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            Ok(Connection::new(
+                tokio::io::duplex(1).0,
+                Peer::unknown(address.parse().unwrap()),
+            ))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_probe_finds_its_pod_on_loopback_or_on_its_address() {
+        for (listener, target, expected) in [
+            ("127.0.0.1:80", "127.0.0.1:80", true),
+            ("192.0.2.1:80", "127.0.0.1:80", true),
+            ("192.0.2.1:81", "127.0.0.1:80", false),
+            ("192.0.2.1:80", "192.0.2.9:80", false),
+        ] {
+            let host = Host {
+                network: Arc::new(OneListener(listener)),
+                ..Host::system()
+            };
+            let network = host_for_probes(&host, "127.0.0.1", "192.0.2.1").network;
+            assert_eq!(
+                network.connect(target).await.is_ok(),
+                expected,
+                "{listener} {target}"
+            );
+        }
+    }
 
     #[tokio::test]
     async fn pods_do_not_reach_a_server_as_a_user_of_the_machine() {

@@ -15,6 +15,7 @@ use crate::pod::lifecycle::{self, Advance, Step};
 use crate::pod::pause::AfterPause;
 use crate::pod::status::status;
 use crate::pod::{NodeFacts, PodRecord};
+use crate::pod_connections::host_for_probes;
 use crate::sync::{ToCleanUp, is_removed};
 
 impl<R: Runtime> Agent<R> {
@@ -71,6 +72,13 @@ impl<R: Runtime> Agent<R> {
         };
         let mut written = Ok(());
         for step in std::mem::take(&mut advance.steps) {
+            let for_probes = || {
+                host_for_probes(
+                    self.container_tasks.host(),
+                    record.probe_address(&self.node),
+                    record.address(&self.node),
+                )
+            };
             match step {
                 Step::SearchPrograms(id, programs) => self.container_tasks.search_programs(id, programs),
                 Step::Prepare(preparation) => self.container_tasks.prepare(*preparation),
@@ -98,8 +106,8 @@ impl<R: Runtime> Agent<R> {
                         self.runtime.resume(&id, lease_end);
                     }
                 }
-                Step::Probe(probing) => self.container_tasks.probe(*probing),
-                Step::Hook(call) => self.container_tasks.hook(*call),
+                Step::Probe(probing) => self.container_tasks.probe(for_probes(), *probing),
+                Step::Hook(call) => self.container_tasks.hook(for_probes(), *call),
             }
         }
         self.requeue.set(uid, advance.requeue_at);

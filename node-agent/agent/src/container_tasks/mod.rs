@@ -212,8 +212,8 @@ impl<R: Runtime> ContainerTasks<R> {
     }
 
     /// Probes until the container ends or the probe has nothing more to find out.
-    pub(crate) fn probe(&mut self, mut probing: ProbeState) {
-        let (host, runtime, results) = self.parts();
+    pub(crate) fn probe(&mut self, host: Host, mut probing: ProbeState) {
+        let (_, runtime, results) = self.parts();
         let mut frozen = self.frozen.subscribe();
         bosun_host::spawn_in(self.of(&probing.id), async move {
             while !probing.is_finished() {
@@ -250,8 +250,8 @@ impl<R: Runtime> ContainerTasks<R> {
     }
 
     /// Runs a hook once.
-    pub(crate) fn hook(&mut self, call: HookCall) {
-        let (host, runtime, results) = self.parts();
+    pub(crate) fn hook(&mut self, host: Host, call: HookCall) {
+        let (_, runtime, results) = self.parts();
         bosun_host::spawn_in(self.of(&call.id), async move {
             let HookCall { id, hook, action } = call;
             let result = act(&host, &*runtime, &id, &action).await;
@@ -436,6 +436,7 @@ mod tests {
         let container = serde_json::from_str(container).unwrap();
         let id = ContainerId::default();
         tasks.probe(
+            Host::system(),
             ProbeState::new(id.clone(), ProbeKind::Liveness, &container, "", now, Some(true)).unwrap(),
         );
         // The freeze begins in the middle of a probe.

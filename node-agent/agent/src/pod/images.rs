@@ -265,8 +265,8 @@ impl PodRecord {
         own_address(&self.pod)?.parse().ok()
     }
 
-    /// Where probes and hooks connect to.
-    pub(super) fn probe_address<'a>(&'a self, node: &'a NodeFacts) -> &'a str {
+    /// Where probes and hooks connect to first.
+    pub(crate) fn probe_address<'a>(&'a self, node: &'a NodeFacts) -> &'a str {
         own_address(&self.pod).unwrap_or(&node.probe_address)
     }
 }

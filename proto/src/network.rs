@@ -16,6 +16,8 @@ pub const API_SERVICE: (&str, &str) = ("default", "kubernetes");
 pub const NODE_PREFIX_LENGTH: u8 = 24;
 /// The `container` of a server's own stream to the port of a webhook. Agents count such streams apart from those of users.
 pub const WEBHOOK_STREAM: &str = "(webhook)";
+/// The `container` of a user's port-forward. Only such a stream may lead to the loopback interface of a pod.
+pub const PORT_FORWARD_STREAM: &str = "(port-forward)";
 /// The default UDP port of the tunnel between nodes.
 pub const TUNNEL_PORT: u16 = 7691;
 /// The addresses that the built-in runtime gives to pods on nodes outside the network of pods. Every machine has the same ones.

@@ -91,6 +91,10 @@ pub(crate) struct Args {
     /// that dies in another way always leaves them
     #[arg(long)]
     keep_pods: bool,
+    /// Always keep links to the output of containers in /var/log/pods and /var/log/containers, which needs root [default: once a pod
+    /// mounts /var/log or /var/log/pods]
+    #[arg(long)]
+    link_logs: bool,
     /// Let this device, such as /dev/watchdog, reset the machine if the node is cut off and cannot release its volumes. Pods with a
     /// single-writer claim on shared storage can then move to another node by themselves
     #[arg(long, value_name = "DEVICE", value_parser = parse_device)]
@@ -139,6 +143,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     config.kubelet_directory = getuid()
         .is_root()
         .then_some(std::path::absolute(args.kubelet_dir)?);
+    config.always_links_logs = args.link_logs;
     config.allows_wider_routes = args.allow_wider_routes;
     config.network = match args.network {
         Network::Auto => NetworkMode::Routed {

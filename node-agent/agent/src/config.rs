@@ -52,6 +52,8 @@ pub struct Config {
     /// The servers shut down together with this agent, so no other node could take its pods over. Pods that may be restarted stay on the
     /// node then, for the next agent.
     pub is_embedded: bool,
+    /// Keep links in /var/log/pods and /var/log/containers even before a pod mounts them.
+    pub always_links_logs: bool,
     /// How pods reach Services.
     pub network: NetworkMode,
     /// The ranges of the network of pods may be a part of a wider route of the machine.
@@ -99,6 +101,7 @@ impl Config {
             pods_max: PODS_DEFAULT,
             pids_limit: None,
             is_embedded: false,
+            always_links_logs: false,
             network: NetworkMode::Off,
             allows_wider_routes: false,
             shutdown: Shutdown::default(),

@@ -4,7 +4,7 @@
 //! namespace. So a crash leaves nothing to clean up.
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -15,11 +15,12 @@ use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo};
 use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteFlags, RouteScope};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Message};
-use rustix::fs::{Mode, OFlags, open, openat};
+use rustix::fs::{Mode, OFlags, fstat, open, openat};
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
 use rustix::thread::{
     CapabilitySet, LinkNameSpaceType, UnshareFlags, capabilities, move_into_link_name_space,
 };
+use tokio::net::TcpSocket;
 
 use crate::BRIDGE;
 use crate::daemon::interfaces::{index_of, mac_address, named, route_to, send, set_up};
@@ -52,6 +53,18 @@ pub fn create(
     pod.enter(|| configure(address, gateway(pod_cidr)))?
         .context("cannot configure the pod's interface")?;
     Ok((pod, address))
+}
+
+/// A socket in the network namespace of a pod, of the family of `address`. Refuses the namespace of this thread, in which a server
+/// would take a client on loopback for its owner.
+pub fn socket_in(pod: &OwnedFd, address: IpAddr) -> io::Result<TcpSocket> {
+    if fstat(pod)?.st_ino == fstat(Namespace::current()?)?.st_ino {
+        return Err(io::Error::other("the pod uses the node's network"));
+    }
+    Namespace(pod.try_clone()?).enter(|| match address {
+        IpAddr::V4(_) => TcpSocket::new_v4(),
+        IpAddr::V6(_) => TcpSocket::new_v6(),
+    })?
 }
 
 impl Namespace {

@@ -98,6 +98,9 @@ pub enum StreamError {
     /// The container engine reports an error, or does not answer.
     #[error(transparent)]
     Engine(#[from] EngineError),
+    /// The kernel refuses the network namespace of a pod.
+    #[error("cannot enter the pod's network: {0}; with Docker or containerd, the agent needs root")]
+    Network(io::Error),
     /// A log file cannot be read.
     #[error("cannot read the output in {0}: {1}")]
     LogFile(PathBuf, io::Error),

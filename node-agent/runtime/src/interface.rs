@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +60,7 @@ pub struct VolumeCopy {
 /// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
 /// | hand a volume over to another node | [`mounted_export`](Self::mounted_export), [`flush_export`](Self::flush_export), [`watchdog_time`](Self::watchdog_time) |
 /// | clone a volume | [`copy_volume`](Self::copy_volume) |
-/// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
+/// | let users see into it | [`logs`](Self::logs), [`log_file`](Self::log_file), [`connect`](Self::connect), [`network_namespace`](Self::network_namespace) |
 /// | say which pods may run here | [`pod_isolation`](Self::pod_isolation) |
 /// | notice that the node is in trouble | [`usage`](Self::usage), [`disk_usage`](Self::disk_usage), [`problem`](Self::problem) |
 pub trait Runtime: Send + Sync + 'static {
@@ -163,10 +164,24 @@ pub trait Runtime: Send + Sync + 'static {
     /// The output of a container, during and after its run.
     fn logs(&self, request: LogRequest) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
 
+    /// The absolute path of the file with the output of a run that has begun, for log collectors. The file may appear only with the
+    /// first line. `None` if there will be none.
+    fn log_file(
+        &self,
+        _id: &ContainerId,
+    ) -> impl Future<Output = Result<Option<PathBuf>, RuntimeError>> + Send {
+        std::future::ready(Ok(None))
+    }
+
     /// Runs a command in a container, or attaches to the container's own program.
     ///
     /// Probes and hooks need it as well as `exec`, `attach` and `cp`.
     fn connect(&self, _request: StreamRequest) -> impl Future<Output = Result<Exec, StreamError>> + Send {
+        std::future::ready(Err(StreamError::Unsupported))
+    }
+
+    /// The network namespace of a pod that has its own, so that port-forward reaches the pod's loopback interface.
+    fn network_namespace(&self, _pod_uid: &str) -> impl Future<Output = Result<OwnedFd, StreamError>> + Send {
         std::future::ready(Err(StreamError::Unsupported))
     }
 

@@ -53,7 +53,7 @@ pub use self::exit::{Ended, KILLED, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
 pub use self::hosts_file::{HOSTS, HostAlias, NSSWITCH, alias_lines, own_hosts, write_in_place};
 pub use self::interface::{Cleanup, EVENTS_MAX, Runtime, VolumeCopy};
 pub use self::linux::usage::Usage;
-pub use self::logs::{LogRequest, LogStream};
+pub use self::logs::{LogRequest, LogStream, logs_root};
 pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage, set_group};
 pub use self::prepare::{
     Credential, PodBridge, PodIsolation, PortMapping, Preparation, PrepareError, Prepared, PullPolicy,

@@ -10,12 +10,14 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 
-use crate::container::BuiltinImages;
+use crate::container::{BuiltinImages, ContainerId};
 use crate::containerd::{self, Containerd};
+use crate::directory_identity::directory_identity;
 use crate::docker::{self, Docker};
 use crate::engine::Engine;
 use crate::error::EngineError;
 use crate::error::RuntimeError;
+use crate::logs::{logs_root, run_path};
 
 /// The file in the data directory that stores which runtime it uses.
 const RECORD: &str = "runtime";
@@ -82,6 +84,28 @@ impl RuntimeKind {
             Self::Docker(socket) => docker::network::remove(&Docker::new(host.clone(), socket.clone())).await,
         };
         removed.map_err(|error| RuntimeError::Unfit(error.into_message()))
+    }
+
+    /// [`Runtime::log_file`](crate::Runtime::log_file) for the containers of this data directory.
+    pub(crate) async fn log_file(
+        &self,
+        host: &Host,
+        directory: &Path,
+        id: &ContainerId,
+    ) -> Result<Option<PathBuf>, RuntimeError> {
+        match self {
+            Self::Process | Self::Mixed | Self::Builtin | Self::Containerd(_) => {
+                let path = run_path(&logs_root(directory), id);
+                Ok(Some(std::path::absolute(&path).unwrap_or(path)))
+            }
+            Self::Docker(socket) => {
+                let owner = directory_identity(host, directory)?;
+                let found = Docker::new(host.clone(), socket.clone())
+                    .log_file(&owner, id)
+                    .await;
+                found.map_err(|error| RuntimeError::Unfit(error.into_message()))
+            }
+        }
     }
 
     /// Whether an engine of this kind answers.

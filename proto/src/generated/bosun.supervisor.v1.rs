@@ -8,7 +8,7 @@ pub struct Hello {
     /// The version of the program.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 12")]
+    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 12, 13")]
     pub purpose: ::core::option::Option<hello::Purpose>,
 }
 /// Nested message and enum types in `Hello`.
@@ -37,6 +37,8 @@ pub mod hello {
         Copy(super::CopyQuery),
         #[prost(message, tag = "12")]
         Watchdog(super::WatchdogQuery),
+        #[prost(message, tag = "13")]
+        NetworkNamespace(super::NetworkNamespaceQuery),
     }
 }
 impl ::prost::Name for Hello {
@@ -63,7 +65,7 @@ pub struct Welcome {
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
     /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
     /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target,
-    /// 13 for WatchdogQuery, 14 for oom_score_adj.
+    /// 13 for WatchdogQuery, 14 for oom_score_adj, 15 for NetworkNamespaceQuery.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -772,6 +774,40 @@ impl ::prost::Name for CopyResult {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.CopyResult".into()
+    }
+}
+/// Asks for the network namespace of a pod. NetworkNamespace follows.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkNamespaceQuery {
+    #[prost(string, tag = "1")]
+    pub pod_uid: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NetworkNamespaceQuery {
+    const NAME: &'static str = "NetworkNamespaceQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.NetworkNamespaceQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.NetworkNamespaceQuery".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkNamespace {
+    #[prost(string, optional, tag = "1")]
+    pub failure: ::core::option::Option<::prost::alloc::string::String>,
+    /// The supervisor's descriptor of the namespace, below /proc. It stays open as long as this connection.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NetworkNamespace {
+    const NAME: &'static str = "NetworkNamespace";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.NetworkNamespace".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.NetworkNamespace".into()
     }
 }
 /// Does anything keep containers from starting?

@@ -133,7 +133,7 @@ const RUNTIME: Layers = &[
         "streams",
         "volumes",
     ],
-    &["logs", "loopback", "run_table"],
+    &["logs", "run_table"],
     &["interface", "lease_enforcement", "termination_message"],
     &["freeze"],
     &["backend", "replay", "volume_copy"],

@@ -1,4 +1,4 @@
-//! A machine made of network, mount and PID namespaces, with its own /run and /etc.
+//! A machine made of network, mount and PID namespaces, with its own /run, /etc and /var/log.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -16,6 +16,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 /// The first process. It ends with its standard input, and the kernel then kills all others.
 const INIT: &str = r#"
 mount -t tmpfs run /run
+mount -t tmpfs log /var/log
 mkdir /run/bin /run/etc /run/work
 ln -s "$1" /run/bin/bosun
 mount -t overlay etc -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc

@@ -9,7 +9,7 @@ use bosun_images_testing::{Registry, TestImage};
 use bosun_local_cluster::lab::{Lab, Machine, web_server};
 use rustix::net::sockopt::set_socket_linger;
 
-use crate::network::{Team, addresses, lab, policies};
+use crate::network::{Team, addresses, lab, log_links, policies};
 
 const IMAGE: &str = "runtimeClassName: bosun-image";
 /// A machine without an agent, which has the name server. The nodes of both clusters are 1 and 2.
@@ -149,6 +149,17 @@ fn only_port_forward_reaches_the_loopback_of_a_pod() {
     for team in [routed(), private()] {
         addresses::check_loopback(&team, &format!("nodeName: node-1, {IMAGE}"));
     }
+}
+
+#[test]
+fn a_collector_reads_the_output_of_its_node_unless_another_agent_has_the_links() {
+    let team = private();
+    log_links::check_collector(&team, &format!("nodeName: node-1, {IMAGE}"), "/tmp");
+    log_links::start_collector(&team, "second", &format!("nodeName: node-2, {IMAGE}"), "/tmp");
+    let events = format!("bosun -n {} get events", team.namespace);
+    team.lab.hub.until(&format!(
+        "{events} | grep 'LogsNotLinked.*second.*/run/up/node-1'"
+    ));
 }
 
 #[test]

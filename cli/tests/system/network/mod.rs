@@ -6,6 +6,7 @@ mod both_ways;
 mod builtin;
 mod failures;
 mod isolation;
+mod log_links;
 mod machines;
 mod names;
 mod policies;

@@ -289,12 +289,12 @@ impl Operations {
         mut start: StreamStart,
         input: BoxStream<'static, Result<StreamInput, Status>>,
     ) -> Result<BoxStream<'static, Result<StreamOutput, Status>>, Refusal> {
-        // Only a server may ask for the streams that agents reserve for webhooks.
-        if kind == StreamKind::PortForward && !self.requester.is_server() {
-            start.container.clear();
-        }
         self.audited().runs(&start);
         self.review_stream(kind, &start).await?;
+        // Servers open the streams for webhooks and `/proxy`, and only they may ask for those that agents reserve for webhooks.
+        if kind == StreamKind::PortForward && !self.requester.is_server() {
+            bosun_proto::network::PORT_FORWARD_STREAM.clone_into(&mut start.container);
+        }
         // This one notices the end of the right first, and only the output can tell the client.
         let of_output = self.authorization.revocation();
         // A client that does not read holds up the output, and with it that check. It must not send commands any more either.

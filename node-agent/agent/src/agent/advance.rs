@@ -29,6 +29,7 @@ impl<R: Runtime> Agent<R> {
             .records
             .get(uid)
             .is_some_and(|record| self.holds(&record.pod));
+        let without_links = self.log_links.follow(uid, &self.pods.records);
         let Some(record) = self.pods.records.get_mut(uid) else {
             return;
         };
@@ -47,6 +48,7 @@ impl<R: Runtime> Agent<R> {
             None => AfterPause::Wait,
         };
         let mut advance = lifecycle::advance(record, &self.node, now);
+        advance.notes.extend(without_links);
         advance.notes.extend(record.advise_image(&self.node, now));
         if let Some(time) = devices_retry_at.or(volumes_retry_at).filter(|_| !record.stopped) {
             advance.requeue_no_later_than(time);

@@ -14,6 +14,7 @@ mod image_marks;
 mod lease_check;
 mod process_limits;
 mod reclaim;
+mod requests;
 mod requeue;
 mod start;
 mod stopping;
@@ -26,7 +27,7 @@ use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
 use bosun_proto::Resource;
-use bosun_proto::node::{EventReport, OpenArchive, OpenDialogue, OpenLogs, WantedImages};
+use bosun_proto::node::{EventReport, WantedImages};
 use bosun_proto::node_loss::STOPPING_PODS;
 use bosun_runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -45,7 +46,7 @@ pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::agent::requeue::RequeueTimes;
 use crate::container_tasks::{ContainerTasks, TaskResult};
-use crate::logs::requests::{self, log_request};
+use crate::logs::links::LogLinks;
 use crate::logs::uploads::LogUploads;
 use crate::network::Network;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
@@ -54,7 +55,6 @@ use crate::reports::sender::Acknowledged;
 use crate::session::client::FencingCounts;
 use crate::session::lease::{FencingState, Lease};
 use crate::session::{ServerMessage, Sessions};
-use crate::streams::{self, target};
 use crate::sync::{Changes, Pods};
 use crate::volumes::files::VolumeWriter;
 
@@ -72,6 +72,7 @@ struct Agent<R> {
     runtime: Arc<R>,
     container_tasks: ContainerTasks<R>,
     log_uploads: LogUploads<R>,
+    log_links: LogLinks<R>,
     volumes: VolumeWriter,
     claimed_volumes: ClaimedVolumes,
     held_volumes: HeldVolumes,
@@ -209,6 +210,7 @@ impl<R: Runtime> Agent<R> {
         self.remove_volumes();
         self.begin_clone();
         self.remove_old_outputs(now);
+        self.log_links.sweep(&self.pods.records, now);
         while self.request_tasks.try_join_next().is_some() {}
     }
 
@@ -411,63 +413,6 @@ impl<R: Runtime> Agent<R> {
             images.receive(wanted);
         }
         BTreeSet::new()
-    }
-
-    fn open_archive(&mut self, open: OpenArchive) -> BTreeSet<Arc<str>> {
-        if let Some(images) = self.container_tasks.images.clone() {
-            bosun_host::spawn_in(&mut self.request_tasks, images.serve(open));
-        }
-        BTreeSet::new()
-    }
-
-    fn open_logs(&mut self, open: OpenLogs, now: WallTime) {
-        let Some(session) = self.sessions.borrow().clone() else {
-            return;
-        };
-        let record = self.pods.records.get(open.pod_uid.as_str());
-        let request = if self.pods.has_removed_output(&open.pod_uid) {
-            Err(bosun_proto::output_gap::REMOVED.to_owned())
-        } else {
-            log_request(&open, record, now)
-        };
-        bosun_host::spawn_in(
-            &mut self.request_tasks,
-            requests::serve(
-                self.host.clone(),
-                session,
-                open.relay_id,
-                request,
-                Arc::clone(&self.runtime),
-                Arc::clone(&self.log_readers),
-            ),
-        );
-    }
-
-    fn open_stream(&mut self, open: OpenDialogue) {
-        let Some(session) = self.sessions.borrow().clone() else {
-            return;
-        };
-        let target = target(
-            &open,
-            self.pods.records.get(open.pod_uid.as_str()),
-            &self.data_directory,
-        );
-        let permits = match &open.start {
-            Some(start) if start.container == bosun_proto::network::WEBHOOK_STREAM => &self.webhook_streams,
-            Some(_) | None => &self.open_streams,
-        };
-        bosun_host::spawn_in(
-            &mut self.request_tasks,
-            streams::serve(
-                self.host.clone(),
-                self.container_tasks.host().clone(),
-                session,
-                open.relay_id,
-                target,
-                Arc::clone(&self.runtime),
-                Arc::clone(permits),
-            ),
-        );
     }
 }
 

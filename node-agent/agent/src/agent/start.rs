@@ -30,6 +30,7 @@ use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::devices::discover;
 use crate::error::AgentError;
 use crate::images::Images;
+use crate::logs::links::LogLinks;
 use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
 use crate::network::{Network, can_have_pod_networks};
@@ -40,6 +41,7 @@ use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
 use crate::node::pressure;
 use crate::own_address::OwnAddress;
+use crate::pod::log_collector::LOG_DIRECTORY;
 use crate::pod_connections::host_for_pods;
 use crate::reports::outbox::Outbox;
 use crate::reports::sender::report;
@@ -109,6 +111,10 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         )
     });
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
+    let mut log_links = LogLinks::new(&host, &runtime, Path::new(LOG_DIRECTORY), directory.path());
+    if config.always_links_logs {
+        log_links.keep_always();
+    }
     let (measured, usages) = meter(
         &mut tasks,
         host.clone(),
@@ -155,6 +161,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         runtime,
         container_tasks,
         log_uploads,
+        log_links,
         volumes: VolumeWriter::new(host.clone(), directory.path()),
         claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
         held_volumes: HeldVolumes::load(&*host.disk, directory.path())?,

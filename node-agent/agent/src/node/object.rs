@@ -144,6 +144,9 @@ pub(crate) fn facts(
             "--pids-limit is ignored: this node cannot create such control groups; run the agent as root with a writable /sys/fs/cgroup"
         );
     }
+    let runtime_name = version.split_once("://").map_or(version, |(name, _)| name);
+    let data_directory =
+        std::path::absolute(&config.data_directory).unwrap_or_else(|_| config.data_directory.clone());
     NodeFacts {
         name: config.node_name.clone(),
         probe_address: address.clone(),
@@ -151,17 +154,13 @@ pub(crate) fn facts(
         allocatable: allocatable(config, machine),
         memory_bytes: machine.memory_bytes,
         ignored_limits,
-        runtime_name: version
-            .split_once("://")
-            .map_or(version, |(name, _)| name)
-            .to_owned(),
+        runtime_name: runtime_name.to_owned(),
         has_images,
         builtin_images: runtime.builtin_images,
         loaded_images: Default::default(),
         mounts_volumes: runtime.mounts_volumes,
-        volumes: std::path::absolute(&config.data_directory)
-            .unwrap_or_else(|_| config.data_directory.clone())
-            .join("volumes"),
+        volumes: data_directory.join("volumes"),
+        logs: (runtime_name != "docker").then(|| bosun_runtime::logs_root(&data_directory)),
         api_port,
         is_root: rustix::process::getuid().is_root(),
         processes_max: config.pids_limit,

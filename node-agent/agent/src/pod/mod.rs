@@ -17,6 +17,7 @@ mod image_choice;
 mod image_name;
 pub mod images;
 pub mod lifecycle;
+pub(crate) mod log_collector;
 pub(crate) mod names;
 pub mod network;
 mod new_record;

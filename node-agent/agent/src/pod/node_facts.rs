@@ -44,6 +44,8 @@ pub struct NodeFacts {
     pub mounts_volumes: bool,
     /// The directory with the volumes of pods, as an absolute path.
     pub volumes: PathBuf,
+    /// The directory with the output of containers, as an absolute path. `None` with Docker, which has its own.
+    pub logs: Option<PathBuf>,
     /// The port on which the agent forwards to the API for pods. `None` if it cannot.
     pub api_port: Option<u16>,
     /// The agent runs as root, and so do its processes unless their pod names a user.

@@ -36,6 +36,7 @@ pub(crate) fn node() -> NodeFacts {
         image_processes_max: None,
         mounts_volumes: true,
         volumes: "/data/volumes".into(),
+        logs: Some("/data/logs".into()),
         api_port: Some(7690),
         is_root: true,
         processes_max: Some(1_000),

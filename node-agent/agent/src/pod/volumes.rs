@@ -17,7 +17,7 @@ use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
 use super::security_context::{group_of_volumes, only_user};
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
-use super::{NodeFacts, api_access, enforcement};
+use super::{NodeFacts, api_access, enforcement, log_collector};
 use crate::volumes::files::{FileOwner, VolumeFile, VolumeFiles};
 
 /// The default mode of files. Source: Kubernetes.
@@ -301,6 +301,7 @@ pub(super) fn mounts(
             propagation: propagation(pod, mount),
         });
     }
+    mounts.extend(log_collector::mount(pod, &mounts, node));
     mounts.extend(api_access::mount(pod, container, node));
     // A mount within another one comes after it.
     mounts.sort_by(|a, b| a.path.cmp(&b.path));

@@ -23,7 +23,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::pod::{ContainerRecord, ContainerState, PodRecord};
+use crate::pod::{ContainerRecord, ContainerState, NodeFacts, PodRecord};
 use crate::session::ServerSession;
 
 /// How many streams may be open at the same time.
@@ -59,8 +59,8 @@ pub(crate) enum StreamTarget {
     },
     /// A port of the pod.
     Port {
-        /// The pod's own address, if it has one.
-        address: Option<String>,
+        /// The ways to the pod.
+        routes: Vec<port::Route>,
         /// The port's number.
         port: u16,
     },
@@ -70,6 +70,7 @@ pub(crate) enum StreamTarget {
 pub(crate) fn target(
     open: &OpenDialogue,
     record: Option<&PodRecord>,
+    node: &NodeFacts,
     data_directory: &Path,
 ) -> Result<StreamTarget, String> {
     let start = open.start.as_ref().ok_or("the request of the server is empty")?;
@@ -77,11 +78,8 @@ pub(crate) fn target(
     let record = record.ok_or("the pod does not run on its node (any more)")?;
     if start.port != 0 {
         let port = u16::try_from(start.port).map_err(|_| format!("there is no port {}", start.port))?;
-        let own = record.pod.status.as_ref();
-        let address = own
-            .map(|status| status.pod_ip.clone())
-            .filter(|address| !address.is_empty());
-        return Ok(StreamTarget::Port { address, port });
+        let routes = port::routes(record, node, &start.container);
+        return Ok(StreamTarget::Port { routes, port });
     }
     let container = record
         .containers
@@ -242,7 +240,7 @@ async fn forward<R: Runtime>(
         Ok(StreamTarget::EndedContainer { id, exit_code }) => {
             command::replay(client, runtime, id, exit_code).await
         }
-        Ok(StreamTarget::Port { address, port }) => match port::connect(host, address, port).await {
+        Ok(StreamTarget::Port { routes, port }) => match port::connect(host, runtime, routes, port).await {
             Ok(connection) => port::forward(client, connection, input).await,
             Err(error) => client.fail(error).await,
         },
@@ -254,7 +252,7 @@ async fn forward<R: Runtime>(
 mod tests {
     use super::*;
     use crate::pod::new_record;
-    use crate::pod::testing::{at, ended, pod};
+    use crate::pod::testing::{at, ended, node, pod};
     use bosun_proto::api::DialogueStart;
 
     #[test]
@@ -270,16 +268,13 @@ mod tests {
             }),
             ..OpenDialogue::default()
         };
-        let check = |record: Option<&PodRecord>, open| target(&open, record, Path::new("/data"));
+        let check = |record: Option<&PodRecord>, open| target(&open, record, &node(), Path::new("/data"));
         let refused = |record: &PodRecord, open| check(Some(record), open).unwrap_err();
         assert!(refused(&record, open("a", 0)).contains("has not started yet"));
         assert!(refused(&record, open("b", 0)).contains("no container \"b\""));
         assert!(refused(&record, open("", 70_000)).contains("no port 70000"));
-        let port = StreamTarget::Port {
-            address: None,
-            port: 80,
-        };
-        assert_eq!(check(Some(&record), open("", 80)), Ok(port));
+        let port = check(Some(&record), open("", 80));
+        assert!(matches!(port, Ok(StreamTarget::Port { port: 80, .. })));
         assert!(check(None, open("", 80)).is_err());
         record.containers[0].state = ContainerState::Running { started_at: at(1) };
         record.containers[0].run = 3;

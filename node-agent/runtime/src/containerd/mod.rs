@@ -75,7 +75,7 @@ impl Containerd {
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
         Self {
             client: ContainerdClient::new(&host, socket),
-            logs_root: directory.join("logs"),
+            logs_root: logs::logs_root(&directory),
             network_record: pod_network::record_path(&directory),
             starting_commands: StartingCommands::default(),
             sandboxes: Locks::default(),

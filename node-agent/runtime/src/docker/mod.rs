@@ -84,6 +84,19 @@ impl Docker {
         self.client.get(&path).await?.if_found()
     }
 
+    /// The file in which Docker keeps the output of a run; `None` if Docker has no such container.
+    pub(crate) async fn log_file(
+        &self,
+        owner: &str,
+        id: &ContainerId,
+    ) -> Result<Option<PathBuf>, EngineError> {
+        let container = self.find(&create_requests::name(owner, id)).await?;
+        let path = container
+            .as_ref()
+            .and_then(|container| text(container, "/LogPath"));
+        Ok(path.filter(|path| !path.is_empty()).map(PathBuf::from))
+    }
+
     /// Removes a container whatever its state. Succeeds if it is gone already.
     async fn remove_by_name(&self, name: &str) -> Result<(), EngineError> {
         let path = format!("/containers/{}?force=1&v=1", url_encoded(name));

@@ -19,6 +19,7 @@ mod start;
 mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -298,6 +299,20 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         };
         let attached = shared.engine.connect(&handle, &facts, request).await?;
         Ok(replay_if_silent(self, &id, requested_at, attached))
+    }
+
+    async fn network_namespace(&self, pod_uid: &str) -> Result<OwnedFd, StreamError> {
+        let runs = &self.shared.runs;
+        let of_pod =
+            runs.map_running(|id, container| (*id.pod_uid == *pod_uid).then(|| container.watched.clone()));
+        let container = of_pod.into_iter().flatten().next();
+        let process = container.ok_or(StreamError::NotRunning)?.ok_or_else(|| {
+            let reason = "cannot enter the pod's network, because the agent does not see the engine's processes; \
+                          run the agent in the engine's PID namespace";
+            StreamError::Failed(reason.to_owned())
+        })?;
+        let namespace = process.network_namespace(&self.shared.host);
+        namespace.map_err(|error| StreamError::Network(std::io::Error::other(error)))
     }
 
     async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {

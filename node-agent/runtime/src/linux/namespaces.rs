@@ -98,10 +98,14 @@ pub fn enter_new(which: UnshareFlags) -> Result<(), String> {
     made.map_err(|error| format!("the agent may not create namespaces ({error})"))
 }
 
+/// Opens a namespace by its path below /proc.
+pub(crate) fn open_namespace(path: &str) -> io::Result<OwnedFd> {
+    Ok(open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?)
+}
+
 /// Moves this thread into the mount namespace of a process.
 pub(crate) fn enter_mounts_of(process: Pid) -> io::Result<()> {
-    let path = format!("/proc/{}/ns/mnt", process.as_raw_nonzero());
-    let name_space = open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?;
+    let name_space = open_namespace(&format!("/proc/{}/ns/mnt", process.as_raw_nonzero()))?;
     bosun_linux::unshare(UnshareFlags::FS)?;
     move_into_link_name_space(name_space.as_fd(), Some(LinkNameSpaceType::Mount))?;
     Ok(())

@@ -2,17 +2,19 @@
 //! whatever that program is doing.
 
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bosun_host::Disk;
+use bosun_host::{Disk, Host};
 use bosun_linux::Readable;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
+use rustix::thread::{ThreadNameSpaceType, move_into_thread_name_spaces};
 use tokio::time::timeout;
 
 use super::cgroups::memory_group;
 use super::freezer::Freezer;
+use super::namespaces::{on_own_thread, open_namespace};
 use super::oom_kills;
 use super::proc::{ProcessStat, all_processes, read_proc};
 
@@ -96,6 +98,22 @@ impl WatchedProcess {
         let memory = memory_group(disk, pid);
         let process = exit_of(process).ok()?;
         Some(Self { process, pid, memory })
+    }
+
+    /// Opens its network namespace. Fails if the process has exited.
+    pub(crate) fn network_namespace(&self, host: &Host) -> Result<OwnedFd, String> {
+        let process = self
+            .process
+            .get_ref()
+            .try_clone()
+            .map_err(|error| error.to_string())?;
+        // Not by its path below /proc, because another process may have the PID by now.
+        on_own_thread(host, move || {
+            move_into_thread_name_spaces(process.as_fd(), ThreadNameSpaceType::NETWORK)
+                .map_err(io::Error::from)
+                .and_then(|()| open_namespace("/proc/thread-self/ns/net"))
+                .map_err(|error| error.to_string())
+        })
     }
 
     /// Waits for its exit.

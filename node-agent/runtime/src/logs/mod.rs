@@ -74,6 +74,11 @@ impl LogRequest {
     }
 }
 
+/// The directory with the output of all pods, unless Docker runs them.
+pub fn logs_root(data_directory: &Path) -> PathBuf {
+    data_directory.join("logs")
+}
+
 /// The directory with the output of a pod.
 pub(crate) fn pod_directory(root: &Path, pod_uid: &str) -> PathBuf {
     root.join(pod_uid)

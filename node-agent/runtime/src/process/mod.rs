@@ -8,6 +8,7 @@
 
 mod attach;
 mod background;
+mod container;
 mod exec;
 mod failure_hint;
 mod images;
@@ -24,18 +25,18 @@ mod standard_streams;
 pub mod tether;
 
 use std::collections::BTreeSet;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bosun_host::{Disk, Host, Taken};
-use rustix::process::{Pid, Signal, getpid, kill_process_group};
-use tokio::sync::{Semaphore, mpsc, watch};
+use bosun_host::{Host, Taken};
+use rustix::process::getpid;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use self::attach::AttachedClients;
-use self::images::{ImageContainer, Images};
+use self::container::ProcessContainer;
+use self::images::Images;
 use self::isolation::Isolation;
 pub use self::launch::DEFAULT_PATH;
 use self::launchers::Launchers;
@@ -47,21 +48,18 @@ use crate::fence::{Fence, LeaseTerms};
 use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::journal::Journal;
 use crate::lease_enforcement::{self, LeaseDeadline};
-use crate::linux::cgroups::{Cgroups, ControlGroup, memory_group};
+use crate::linux::cgroups::{Cgroups, memory_group};
 use crate::linux::freezer::Freezer;
-use crate::linux::leftovers::{ProcessMark, SessionMark};
-use crate::linux::namespace_pause::NamespacePause;
+use crate::linux::leftovers::SessionMark;
 use crate::linux::oom_kills::SharedOomKills;
 use crate::linux::orphans::{self, AwaitedChildren};
-use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{boot_id, process_stat};
 use crate::linux::usage::{Usage, measure};
 use crate::linux::{escaped_processes, ignored_signals, oom_score};
-use crate::logs::writer::LogProgress;
 use crate::logs::{self, Follow, LogRequest, LogStream, run_path};
 use crate::prepare::{Preparation, PrepareError, Prepared};
 use crate::run_table::RunTable;
-use crate::streams::{Exec, ExecInput, StreamRequest};
+use crate::streams::{Exec, StreamRequest};
 use crate::volume_copy;
 use crate::volumes::Volumes;
 
@@ -101,69 +99,6 @@ struct Recovered {
     images: Images,
 }
 
-/// A container whose process exists and is not reaped yet.
-struct ProcessContainer {
-    pid: Pid,
-    /// Its PID and mount namespaces, if it has its own.
-    pid_namespace: Option<Arc<PidNamespace>>,
-    /// Its spec without the command. Commands that run in it need the same settings.
-    spec: Box<ContainerSpec>,
-    /// Absent for a host process.
-    image: Option<Arc<ImageContainer>>,
-    group: Option<ControlGroup>,
-    progress: watch::Receiver<LogProgress>,
-    /// Its own session, if it has a terminal, and those of exec commands that have one. They end with the
-    /// container.
-    sessions: Vec<SessionMark>,
-    clients: AttachedClients,
-    /// A permit for each command that may be starting in it.
-    exec_starts: Arc<Semaphore>,
-    /// Its standard input, while clients may still attach to it.
-    input: Option<mpsc::Sender<ExecInput>>,
-    /// The commands that were started in it. Some may have ended.
-    commands: Vec<ProcessMark>,
-    /// Its pause, from its preparation until the container is resumed.
-    pause: Option<NamespacePause>,
-    /// The control group of its latest pause, which is removed at its end. An image with `hostPID` starts in that group.
-    freezer: Option<Freezer>,
-    /// Whether it was told to stop.
-    is_signalled: AtomicBool,
-}
-
-impl ProcessContainer {
-    /// SIGKILL goes to all its processes. The signal that asks it to stop goes only to the first one, which may need
-    /// the others to shut down cleanly. The PID cannot be reused while this is in the table.
-    fn signal(&self, disk: &dyn Disk, signal: StopSignal) {
-        self.is_signalled.store(true, Ordering::SeqCst);
-        if signal == StopSignal::Kill && self.kill_if_paused(disk) {
-            return;
-        }
-        let sent = match signal {
-            StopSignal::Kill => kill_process_group(self.pid, Signal::KILL),
-            StopSignal::Terminate => {
-                bosun_linux::send_signal(self.pid, self.spec.stop_signal.unwrap_or(Signal::TERM.as_raw()))
-            }
-        };
-        tracing::debug!(container = %self.spec.id, ?signal, ?sent, "signalled");
-        if signal == StopSignal::Kill
-            && let Some(pid_namespace) = &self.pid_namespace
-        {
-            pid_namespace.kill();
-        }
-    }
-
-    /// Returns false if no pause of a PID namespace has been prepared or begun.
-    fn kill_if_paused(&self, disk: &dyn Disk) -> bool {
-        if let (None, Some(freezer)) = (&self.pid_namespace, &self.freezer) {
-            freezer.kill(disk);
-        }
-        let paused = self.pause.as_ref().zip(self.pid_namespace.as_ref());
-        paused
-            .inspect(|(pause, namespace)| pause.kill(disk, namespace))
-            .is_some()
-    }
-}
-
 impl ProcessRuntime {
     /// A runtime that keeps its journal and the containers' output in `directory`. Changes nothing yet.
     pub fn new(host: Host, directory: &Path) -> Self {
@@ -172,7 +107,7 @@ impl ProcessRuntime {
                 lease: LeaseDeadline::new(&host),
                 host,
                 journal_path: directory.join("containers.journal"),
-                logs_root: directory.join("logs"),
+                logs_root: logs::logs_root(directory),
                 volumes: Arc::new(Volumes::new(directory.join("volumes"))),
                 leads_session: false,
                 launcher: OWN_PROGRAM.into(),
@@ -386,6 +321,11 @@ impl Runtime for ProcessRuntime {
             StreamRequest::Exec(request) => exec::run(&self.shared, request).await,
             StreamRequest::Attach { id, stdin } => attach::attach(self, &id, stdin),
         }
+    }
+
+    async fn network_namespace(&self, pod_uid: &str) -> Result<OwnedFd, StreamError> {
+        let recovered = self.shared.recovered.get().ok_or(StreamError::NotRunning)?;
+        recovered.images.sandboxes.network_namespace(pod_uid)
     }
 
     async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {

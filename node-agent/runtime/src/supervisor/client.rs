@@ -1,6 +1,6 @@
 //! The runtime that agents use. It forwards every request to the supervisor, which holds the containers.
 
-use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -11,10 +11,10 @@ use bosun_images::{PullProgress, Settings, Store};
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::hello::Purpose;
 use bosun_proto::supervisor::{
-    AttachQuery, DiskQuery, FreeImages, HealthQuery, ImageSupportQuery, ResumeContainer, Retain,
-    SignalContainer, StopAll, UsageQuery,
+    AttachQuery, DiskQuery, FreeImages, HealthQuery, ImageSupportQuery, NetworkNamespaceQuery,
+    ResumeContainer, Retain, SignalContainer, StopAll, UsageQuery,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
@@ -22,15 +22,16 @@ use tokio::time::{Instant, timeout};
 use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
 use super::pod_images::{PodImages, entrypoint};
+use super::shared::{Lifetime, RequestedContainer, Shared};
 use super::{
-    ABILITIES, COPIES, IMAGES, LASTING_MARKS, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, copy,
-    health, image_support, logs, messages, prepare, session, streams, usage, watchdog,
+    ABILITIES, COPIES, IMAGES, LASTING_MARKS, NETWORK_NAMESPACES, OTHER_BYTES, PAUSES, POD_FIELDS,
+    SYSCTLS_AND_TARGETS, copy, health, image_support, logs, messages, network_namespace, prepare, session,
+    streams, usage, watchdog,
 };
 use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
 use crate::containerd::{check_name_servers, pod_isolation};
 use crate::error::{RuntimeError, StreamError};
-use crate::exit::Ended;
 use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::lease_enforcement;
 use crate::linux::mounts::flush_export;
@@ -47,18 +48,9 @@ const STOPPED_MAX: Duration = Duration::from_secs(2);
 /// The error of a command that an older supervisor would not understand.
 const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
                          drain the node and restart its agent without --keep-pods, which replaces the supervisor";
-/// Why an older supervisor runs no images, and copies no volumes.
+/// Why an older supervisor runs no images, copies no volumes, and lends no namespaces.
 const TOO_OLD: &str = "the supervisor of its containers is older than the agent; drain the node and restart its agent without \
                          --keep-pods, which replaces the supervisor";
-
-/// How long containers may run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lifetime {
-    /// Until they exit or are stopped, even without an agent.
-    TheirOwn,
-    /// At most as long as the agent.
-    WithAgent,
-}
 
 /// The runtime of an agent whose containers are held by a supervisor. If the supervisor dies, requests are sent to the
 /// next one.
@@ -71,43 +63,6 @@ pub struct SupervisedRuntime {
     /// Absent with an engine, and where all containers are host processes.
     images: Option<PodImages>,
     watchdog_time: OnceLock<Duration>,
-}
-
-/// What the runtime and its session share.
-pub(super) struct Shared {
-    pub(super) host: Host,
-    pub(super) directory: PathBuf,
-    pub(super) start: StartSupervisor,
-    pub(super) lifetime: Lifetime,
-    /// Every container that was requested and has not ended.
-    pub(super) requested: Mutex<BTreeMap<ContainerId, RequestedContainer>>,
-    /// Until when fenced containers may run, as time since boot.
-    pub(super) lease: watch::Sender<Option<Duration>>,
-    /// The abilities of the supervisor.
-    pub(super) abilities: AtomicU32,
-    /// The runtime that the supervisor uses.
-    pub(super) kind: RuntimeKind,
-    /// The path of the watchdog device, if the agent has one.
-    pub(super) watchdog_device: OnceLock<String>,
-    /// [`Runtime::stop_all`] was called.
-    pub(super) stopping: AtomicBool,
-    /// All containers have stopped.
-    pub(super) stopped: watch::Sender<bool>,
-}
-
-/// What must be repeated to a new supervisor.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RequestedContainer {
-    /// Until the container is known to have started.
-    pub(super) spec: Option<ContainerSpec>,
-    /// The strongest signal so far.
-    pub(super) signal: Option<StopSignal>,
-}
-
-impl Shared {
-    pub(super) fn requested(&self) -> MutexGuard<'_, BTreeMap<ContainerId, RequestedContainer>> {
-        self.requested.lock()
-    }
 }
 
 impl SupervisedRuntime {
@@ -399,6 +354,11 @@ impl Runtime for SupervisedRuntime {
         logs::read(self.open(purpose).await?).await
     }
 
+    async fn log_file(&self, id: &ContainerId) -> Result<Option<PathBuf>, RuntimeError> {
+        let shared = &self.shared;
+        shared.kind.log_file(&shared.host, &shared.directory, id).await
+    }
+
     async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
         let purpose = match request {
             StreamRequest::Exec(request) => {
@@ -415,6 +375,15 @@ impl Runtime for SupervisedRuntime {
             }),
         };
         streams::connect(self.open(purpose).await?).await
+    }
+
+    async fn network_namespace(&self, pod_uid: &str) -> Result<OwnedFd, StreamError> {
+        if self.shared.abilities.load(Ordering::Relaxed) < NETWORK_NAMESPACES {
+            return Err(StreamError::Failed(TOO_OLD.to_owned()));
+        }
+        let pod_uid = pod_uid.to_owned();
+        let purpose = Purpose::NetworkNamespace(NetworkNamespaceQuery { pod_uid });
+        network_namespace::read(self.open(purpose).await?).await
     }
 
     async fn pod_isolation(&self, bridge: Option<PodBridge>) -> PodIsolation {
@@ -479,10 +448,4 @@ impl Runtime for SupervisedRuntime {
             Err(problem) => Some(problem.to_string()),
         }
     }
-}
-
-/// The exit of a container that no supervisor knows any more.
-pub(super) fn lost(host: &Host) -> Ended {
-    let why = "the record of the container was lost together with its supervisor";
-    Ended::unknown(why, None, host.clock.wall())
 }

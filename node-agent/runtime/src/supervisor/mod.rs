@@ -17,17 +17,20 @@
 
 mod client;
 mod connect;
+mod connection;
 mod copy;
 mod health;
 mod image_support;
 mod logs;
 mod message_stream;
 mod messages;
+mod network_namespace;
 mod pod_images;
 mod prepare;
 mod process;
 mod server;
 mod session;
+mod shared;
 mod streams;
 mod usage;
 mod watchdog;
@@ -37,15 +40,16 @@ mod connect_tests;
 
 use std::path::{Path, PathBuf};
 
-pub use self::client::{Lifetime, SupervisedRuntime};
+pub use self::client::SupervisedRuntime;
 pub use self::connect::StartSupervisor;
 pub use self::process::{enter_user_namespace, own_command, own_program, serve_kind, supervise};
+pub use self::shared::Lifetime;
 
 /// The version of the protocol. Raised when an older side would misunderstand a message.
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 14;
+const ABILITIES: u32 = 15;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
@@ -69,6 +73,8 @@ const WATCHDOG: u32 = 13;
 const USER_NAMES: u32 = 14;
 /// From these abilities on, a pod that is marked as finished during its removal keeps that mark.
 const LASTING_MARKS: u32 = 14;
+/// From these abilities on, the supervisor lends the network namespaces of pods.
+const NETWORK_NAMESPACES: u32 = 15;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

@@ -26,6 +26,7 @@ use crate::engine::EngineRuntime;
 use crate::error::RuntimeError;
 use crate::journal::Journal;
 use crate::linux::user_namespace;
+use crate::logs::logs_root;
 use crate::process::recovery::kill_escaped;
 use crate::process::{OWN_PROGRAM, ProcessRuntime};
 use crate::selection::RuntimeKind;
@@ -177,7 +178,7 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
         && let Ok(_no_supervisor_runs) = host.disk.lock(&lock_path(&directory))
         && let Ok((journal, _)) = Journal::read(host, &directory.join("containers.journal"), "")
     {
-        kill_escaped(host, &journal, &directory.join("logs")).await;
+        kill_escaped(host, &journal, &logs_root(&directory)).await;
     }
     let option = enters_namespace.then_some(USER_NAMESPACE);
     let started = start_program(host, &directory, kind, option).await;

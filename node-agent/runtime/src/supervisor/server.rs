@@ -7,33 +7,25 @@ use std::time::Duration;
 use bosun_host::{DiskLock, Host};
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
-use bosun_proto::supervisor::{AllStopped, FromAgent, FromSupervisor, Hello, Welcome, hello};
-use tokio::sync::{mpsc, oneshot};
+use bosun_proto::supervisor::{AllStopped, FromSupervisor, Welcome};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::message_stream::{MessageStream, WAITING_BYTES_MAX};
+use super::connection::{Agent, Connection, ConnectionEvent, FAREWELL_MAX};
+use super::message_stream::MessageStream;
 use super::watchdog::Watchdog;
-use super::{
-    ABILITIES, PROTOCOL, copy, health, image_support, lock_path, logs, messages, pid_path, prepare,
-    socket_path, streams, usage,
-};
+use super::{ABILITIES, PROTOCOL, lock_path, messages, pid_path, socket_path};
 use crate::backend::Backend;
 use crate::container::{Recovery, RuntimeEvent, StopSignal};
 use crate::error::RuntimeError;
 use crate::interface::{Cleanup, EVENTS_MAX};
 use crate::journal::Journal;
-use crate::streams::StreamRequest;
 
 /// How long a supervisor that is exiting may keep the lock.
 const LOCK_MAX: Duration = Duration::from_secs(10);
 /// The pause between two attempts to take the lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
-/// How long a new connection may take to say what it is for.
-const HELLO_MAX: Duration = Duration::from_secs(5);
-/// Messages that may wait for the agent. An agent that falls further behind is disconnected. It gets what it missed
-/// when it connects again.
-const OUTBOX_MAX: usize = 16 << 10;
 /// Messages from connections that may wait to be handled.
 const INBOX_MAX: usize = 256;
 /// How often to check the state while there is no agent, or while something could not be recorded.
@@ -41,26 +33,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Exit after this long without containers and without an agent. If the containers are bound to an agent that was
 /// disconnected, exit even with containers.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// How long the agent may take to receive the last messages.
-const FAREWELL_MAX: Duration = Duration::from_secs(1);
-
-/// What happened on a connection. Sent with the number of the connection.
-enum ConnectionEvent {
-    /// An agent has connected. It gets a reply once events are sent to it.
-    Agent(Agent, oneshot::Sender<()>),
-    Request(Box<Request>),
-    Closed,
-}
-
-/// The connection to the agent.
-struct Agent {
-    connection: u64,
-    outbox: mpsc::Sender<FromSupervisor>,
-    /// The containers end with this agent.
-    ends_containers: bool,
-    /// Becomes an error when the connection has ended.
-    closed: oneshot::Receiver<()>,
-}
 
 struct Supervisor<R> {
     host: Host,
@@ -357,142 +329,6 @@ impl<R: Backend> Supervisor<R> {
         }
         if self.end_with_agent {
             self.runtime.remove_everything().await;
-        }
-    }
-}
-
-/// One connection: from an agent, or for one request.
-struct Connection<R> {
-    number: u64,
-    stream: MessageStream,
-    runtime: R,
-    watchdog: Watchdog<R>,
-    welcome: Welcome,
-    inbox: mpsc::Sender<(u64, ConnectionEvent)>,
-}
-
-impl<R: Backend> Connection<R> {
-    async fn serve(mut self) {
-        let Ok(Ok(Some(hello))) = timeout(HELLO_MAX, self.stream.get::<Hello>()).await else {
-            tracing::debug!(self.number, "a connection without a handshake");
-            return;
-        };
-        self.stream.put(&self.welcome);
-        if hello.protocol != PROTOCOL {
-            tracing::warn!(
-                hello.protocol,
-                hello.version,
-                "refused a client with another protocol"
-            );
-            drop(timeout(FAREWELL_MAX, self.stream.flush()).await);
-            return;
-        }
-        match hello.purpose {
-            Some(hello::Purpose::Logs(query)) => {
-                let request = messages::decode_log_request(query);
-                logs::serve(self.stream, self.runtime.logs(request).await).await;
-            }
-            Some(hello::Purpose::Exec(query)) => {
-                let request = StreamRequest::Exec(messages::decode_exec_request(query));
-                let started = tokio::select! {
-                    started = self.runtime.connect(request) => started,
-                    // A probe may have timed out meanwhile. Do not start its command.
-                    () = self.stream.closed() => return,
-                };
-                streams::serve(self.stream, started).await;
-            }
-            Some(hello::Purpose::Attach(query)) => {
-                let request = StreamRequest::Attach {
-                    id: messages::decode_id(query.id),
-                    stdin: query.stdin,
-                };
-                streams::serve(self.stream, self.runtime.connect(request).await).await;
-            }
-            Some(hello::Purpose::Prepare(query)) => {
-                let preparation = prepare::decode_query(query);
-                prepare::serve(self.stream, self.runtime.prepare(preparation)).await;
-            }
-            Some(hello::Purpose::Copy(query)) => {
-                copy::serve(self.stream, self.runtime.copy_volume(copy::decode_query(query))).await;
-            }
-            Some(hello::Purpose::Health(_)) => health::serve(self.stream, self.runtime.problem()).await,
-            Some(hello::Purpose::ImageSupport(_)) => {
-                image_support::serve(self.stream, self.runtime.image_support().await).await;
-            }
-            Some(hello::Purpose::Usage(_)) => usage::serve(self.stream, self.runtime.usage().await).await,
-            Some(hello::Purpose::Disk(query)) => {
-                let taken = self.runtime.disk_usage(&messages::decode_id(query.id)).await;
-                usage::serve_disk(self.stream, taken).await;
-            }
-            Some(hello::Purpose::Watchdog(query)) => self.watchdog.serve(self.stream, query).await,
-            Some(hello::Purpose::TakeOver(take_over)) => self.serve_agent(take_over.end_with_agent).await,
-            None => {}
-        }
-    }
-
-    async fn serve_agent(mut self, ends_containers: bool) {
-        let (outbox, outgoing) = mpsc::channel(OUTBOX_MAX);
-        // Dropped with this task.
-        let (_open, closed) = oneshot::channel();
-        let agent = Agent {
-            connection: self.number,
-            outbox,
-            ends_containers,
-            closed,
-        };
-        let (register, registered) = oneshot::channel();
-        let sent = self
-            .inbox
-            .send((self.number, ConnectionEvent::Agent(agent, register)))
-            .await;
-        if sent.is_err() || registered.await.is_err() {
-            return;
-        }
-        // Events from now on wait in `outgoing`, so nothing is missed. Some of them may be sent twice.
-        for part in messages::encode_inventory(self.runtime.inventory().await) {
-            let event = Some(Event::Inventory(part));
-            self.stream.put(&FromSupervisor { event });
-        }
-        self.exchange(outgoing).await;
-    }
-
-    async fn exchange(mut self, mut outgoing: mpsc::Receiver<FromSupervisor>) {
-        loop {
-            tokio::select! {
-                event = outgoing.recv(), if self.stream.waiting() < WAITING_BYTES_MAX => {
-                    let Some(event) = event else {
-                        // Replaced by another agent, disconnected, or everything stops.
-                        drop(timeout(FAREWELL_MAX, self.stream.flush()).await);
-                        return;
-                    };
-                    self.stream.put(&event);
-                    while self.stream.waiting() < WAITING_BYTES_MAX
-                        && let Ok(event) = outgoing.try_recv()
-                    {
-                        self.stream.put(&event);
-                    }
-                }
-                request = self.stream.get::<FromAgent>() => {
-                    let message = match request {
-                        Ok(Some(FromAgent { request: Some(request) })) => ConnectionEvent::Request(Box::new(request)),
-                        // From a newer agent.
-                        Ok(Some(FromAgent { request: None })) => continue,
-                        Ok(None) => ConnectionEvent::Closed,
-                        Err(error) => {
-                            tracing::debug!(%error, "the connection to the agent broke");
-                            ConnectionEvent::Closed
-                        }
-                    };
-                    let is_closed = matches!(message, ConnectionEvent::Closed);
-                    let is_stopping = self.inbox.send((self.number, message)).await.is_err();
-                    if is_closed {
-                        return;
-                    }
-                    if is_stopping {
-                        tracing::debug!("shutting down; only the last messages are still sent");
-                    }
-                }
-            }
         }
     }
 }

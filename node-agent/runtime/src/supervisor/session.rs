@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bosun_host::Host;
 use bosun_proto::Backoff;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
@@ -17,13 +18,13 @@ use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
+use super::shared::{Lifetime, RequestedContainer, Shared};
 use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, USER_NAMES, messages, watchdog};
 use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
 use crate::error::RuntimeError;
-use crate::exit::StartError;
+use crate::exit::{Ended, StartError};
 use crate::selection::RuntimeKind;
 
 /// Log an error if the supervisor does not answer for this long.
@@ -361,4 +362,10 @@ fn put_lease(shared: &Shared, stream: &mut MessageStream) {
         let nanoseconds = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
         put(stream, Request::LeaseUntil(nanoseconds));
     }
+}
+
+/// The exit of a container that no supervisor knows any more.
+fn lost(host: &Host) -> Ended {
+    let why = "the record of the container was lost together with its supervisor";
+    Ended::unknown(why, None, host.clock.wall())
 }

@@ -13,6 +13,7 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::process::getuid;
 use rustix::thread::{UnshareFlags, move_into_link_name_space};
 
+use crate::error::StreamError;
 use crate::linux::namespaces::on_own_thread;
 use crate::prepare::SandboxSpec;
 use crate::process::pod_network::{PodNetwork, PodNetworks};
@@ -78,6 +79,16 @@ impl Sandboxes {
     pub(super) fn get(&self, pod_uid: &str) -> Option<Arc<Sandbox>> {
         let slot = self.by_pod.lock().get(pod_uid).cloned()?;
         slot.lock().clone()
+    }
+
+    pub(in crate::process) fn network_namespace(&self, pod_uid: &str) -> Result<OwnedFd, StreamError> {
+        let sandbox = self.get(pod_uid).ok_or(StreamError::NotRunning)?;
+        let namespace = sandbox
+            .network
+            .as_ref()
+            .ok_or(StreamError::Unsupported)?
+            .namespace();
+        namespace.try_clone_to_owned().map_err(StreamError::Network)
     }
 
     /// The sandbox ends with the last container in it.

@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::feeder::{Feeder, Machine};
-use super::client::Shared;
 use super::message_stream::MessageStream;
+use super::shared::Shared;
 use super::{WATCHDOG, connect};
 use crate::backend::Backend;
 use crate::error::RuntimeError;

@@ -40,15 +40,27 @@ pub(crate) fn sockets(
     })
 }
 
-/// Whether a program listens at `socket`, and none takes connections to the same port of `gateway`.
+/// The `podIP` of a pod on the node's network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PodIp {
+    /// The node's address in the pod network, as for a host process.
+    Gateway,
+    /// The node's own address, as with `hostNetwork`.
+    Node,
+}
+
+/// Whether connections to a port of `gateway` have to go to `socket`, which is the same port at the node's own address.
 pub(crate) fn needs_redirect(
     sockets: &BTreeSet<(u32, SocketAddrV4)>,
     protocol: u32,
     socket: SocketAddrV4,
     gateway: Ipv4Addr,
+    pod_ip: PodIp,
 ) -> bool {
     let listens = |address| sockets.contains(&(protocol, SocketAddrV4::new(address, socket.port())));
-    listens(*socket.ip()) && !listens(gateway) && !listens(Ipv4Addr::UNSPECIFIED)
+    // The redirect is then in place when the pod begins to listen. Not for UDP, where a socket on 0.0.0.0 would answer from the gateway.
+    let is_expected = pod_ip == PodIp::Node && protocol == TCP;
+    (is_expected || listens(*socket.ip())) && !listens(gateway) && !listens(Ipv4Addr::UNSPECIFIED)
 }
 
 #[cfg(test)]
@@ -57,28 +69,31 @@ mod tests {
 
     #[test]
     fn only_a_port_that_is_closed_at_the_gateway_is_redirected() {
-        for (addresses, expected) in [
-            ("010200C0", true),
-            ("0000000000000000FFFF0000010200C0", true),
-            ("010200C0 0100007F", true),
-            ("010200C0 0100C00A", false),
-            ("010200C0 00000000", false),
-            ("010200C0 00000000000000000000000000000000", false),
-            ("B80D01200000000000000000010200C0", false),
-            ("0100007F", false),
+        for (addresses, for_host_process, for_host_network) in [
+            ("010200C0", true, true),
+            ("0000000000000000FFFF0000010200C0", true, true),
+            ("010200C0 0100007F", true, true),
+            ("010200C0 0100C00A", false, false),
+            ("010200C0 00000000", false, false),
+            ("010200C0 00000000000000000000000000000000", false, false),
+            ("B80D01200000000000000000010200C0", false, true),
+            ("0100007F", false, true),
         ] {
             let lines = ["heading"].into_iter().chain(addresses.split(' '));
             let lines = lines.map(|address| format!("0: {address}:0050 0:0 0A"));
             let found = sockets(TCP, lines).map(|socket| (TCP, socket)).collect();
-            let check = |protocol| {
+            let check = |protocol, pod_ip| {
                 needs_redirect(
                     &found,
                     protocol,
                     "192.0.2.1:80".parse().unwrap(),
                     [10, 192, 0, 1].into(),
+                    pod_ip,
                 )
             };
-            assert_eq!((check(TCP), check(UDP)), (expected, false), "{addresses}");
+            assert_eq!(check(TCP, PodIp::Gateway), for_host_process, "{addresses}");
+            assert_eq!(check(TCP, PodIp::Node), for_host_network, "{addresses}");
+            assert!(!check(UDP, PodIp::Node), "{addresses}");
         }
     }
 }

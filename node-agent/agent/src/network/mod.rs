@@ -35,6 +35,7 @@ use self::relays::Relays;
 use self::reports::Reports;
 use crate::api_forwarder::ApiForwarder;
 use crate::config::{Config, NetworkMode};
+use crate::pod::images::uses_host_network;
 use crate::pod::names::{NameFile, name_files};
 use crate::pod::network::{
     Reach, choose_host_address, has_builtin_network, host_ports, port_mappings, private_address,
@@ -210,6 +211,9 @@ impl Network {
             port_mappings: port_mappings(&record.pod, node),
             ..NetworkPod::new(&record.pod, address)
         });
+        // The daemon knows a pod with `hostNetwork` by a record that has no address and is not paused.
+        let local =
+            local.or_else(|| uses_host_network(&record.pod).then(|| NetworkPod::new(&record.pod, None)));
         let is_new = self.set_record(node, &record.uid, local) || !self.pods.contains_key(&record.uid);
         if is_new {
             // A relay may have to give its port up first.

@@ -109,7 +109,7 @@ pub(super) fn uses_host_pid(pod: &Pod) -> bool {
 }
 
 /// Whether the pod uses the node's network.
-pub(super) fn uses_host_network(pod: &Pod) -> bool {
+pub(crate) fn uses_host_network(pod: &Pod) -> bool {
     pod.spec.as_ref().is_some_and(|spec| spec.host_network)
 }
 

@@ -14,6 +14,7 @@ use bosun_proto::node::NetworkWarning;
 use super::closed_ports::LocalTarget;
 use super::{Setup, conntrack, firewall};
 use crate::endpoints::{api_key, port_number, port_of};
+use crate::listeners::PodIp;
 use crate::table::loader::{Loader, Refusal, Wanted};
 use crate::table::services::{self, Frontend, LocalFacts};
 use crate::table::{Layout, REMOVAL, host_ports, policies};
@@ -203,7 +204,8 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup, has_shared_chains: b
     let mut sockets: BTreeSet<(u32, SocketAddrV4)> = BTreeSet::new();
     for (protocol, path) in listeners::FILES {
         if node_ports
-            .union(&backend_ports)
+            .iter()
+            .chain(backend_ports.keys())
             .any(|(wanted, _)| *wanted == protocol)
             && let Ok(file) = File::open(path)
         {
@@ -212,12 +214,14 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup, has_shared_chains: b
         }
     }
     sockets.retain(|(_, socket)| !socket.ip().is_loopback());
-    let redirects = backend_ports.into_iter().filter_map(|(protocol, port)| {
-        let mut target: SocketAddrV4 = view.peer(&setup.node)?.endpoint.parse().ok()?;
-        target.set_port(port);
-        listeners::needs_redirect(&sockets, protocol, target, gateway)
-            .then_some(((protocol, SocketAddrV4::new(gateway, port)), target))
-    });
+    let redirects = backend_ports
+        .into_iter()
+        .filter_map(|((protocol, port), pod_ip)| {
+            let mut target: SocketAddrV4 = view.peer(&setup.node)?.endpoint.parse().ok()?;
+            target.set_port(port);
+            listeners::needs_redirect(&sockets, protocol, target, gateway, pod_ip)
+                .then_some(((protocol, SocketAddrV4::new(gateway, port)), target))
+        });
     taken_ports.extend(
         sockets
             .iter()
@@ -238,17 +242,28 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup, has_shared_chains: b
     }
 }
 
-/// The protocols and ports of all backends at this address.
-fn backend_ports(view: &View, address: Ipv4Addr) -> BTreeSet<(u32, u16)> {
-    let mut found = BTreeSet::new();
+/// The protocols and ports of all backends at the gateway, each with the `podIP` of its pod.
+fn backend_ports(view: &View, gateway: Ipv4Addr) -> BTreeMap<(u32, u16), PodIp> {
+    let on_host_network = view
+        .local_pods()
+        .filter(|pod| pod.address.is_none() && !pod.paused);
+    let on_host_network: BTreeSet<_> = on_host_network.map(|pod| (&pod.namespace, &pod.name)).collect();
+    let mut found = BTreeMap::new();
     for service in view.services() {
         for backend in service
             .backends
             .iter()
-            .filter(|backend| backend.address == address.to_bits())
+            .filter(|backend| backend.address == gateway.to_bits())
         {
+            let pod_ip = if on_host_network.contains(&(&service.namespace, &backend.pod)) {
+                PodIp::Node
+            } else {
+                PodIp::Gateway
+            };
             let ports = service.ports.iter().enumerate();
-            found.extend(ports.filter_map(|(index, port)| Some((port.protocol, port_of(backend, index)?))));
+            found.extend(
+                ports.filter_map(|(index, port)| Some(((port.protocol, port_of(backend, index)?), pod_ip))),
+            );
         }
     }
     found

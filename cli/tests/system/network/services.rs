@@ -254,6 +254,8 @@ fn the_service_kubernetes_leads_to_the_api_and_gives_no_rights() {
     for address in [
         "kubernetes.default 443",
         "$KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT",
+        "$KUBERNETES_SERVICE_HOST $KUBERNETES_SERVICE_PORT_HTTPS",
+        "$KUBERNETES_PORT_443_TCP_ADDR $KUBERNETES_PORT_443_TCP_PORT",
     ] {
         team.expect(
             "b",

@@ -17,6 +17,7 @@ use serde_json::json;
 
 use super::images::has_own_address;
 use super::lifecycle::Note;
+use super::network::reaches_cluster_ips;
 use super::security_context::group_of_volumes;
 use super::settings::ApiAccess;
 use super::{NodeFacts, PodRecord};
@@ -24,6 +25,15 @@ use crate::volumes::files::{VolumeFile, VolumeFiles};
 
 /// Where pods with the node's network find the agent. The certificates of the servers have this, too.
 const LOOPBACK: &str = "127.0.0.1";
+/// The kubelet's other variables for the Service `kubernetes`, which guides to Vault use. They have its name instead of its cluster IP,
+/// because only the name is in the certificates of the servers.
+const LINK_VARIABLES: [(&str, &str); 5] = [
+    ("KUBERNETES_PORT", "tcp://kubernetes.default.svc:443"),
+    ("KUBERNETES_PORT_443_TCP", "tcp://kubernetes.default.svc:443"),
+    ("KUBERNETES_PORT_443_TCP_ADDR", "kubernetes.default.svc"),
+    ("KUBERNETES_PORT_443_TCP_PORT", "443"),
+    ("KUBERNETES_PORT_443_TCP_PROTO", "tcp"),
+];
 /// Where the libraries look for the files.
 const DIRECTORY: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The volume with the files. Users cannot give this name to a volume, because it has a dot.
@@ -165,6 +175,12 @@ pub(super) fn variables(pod: &Pod, container: &Container, node: &NodeFacts) -> V
         let host = if has_own_address(pod) { API_HOST } else { LOOPBACK };
         set("KUBERNETES_SERVICE_HOST", host.into());
         set("KUBERNETES_SERVICE_PORT", port.to_string().into());
+        set("KUBERNETES_SERVICE_PORT_HTTPS", port.to_string().into());
+        if reaches_cluster_ips(pod, node) {
+            for (name, value) in LINK_VARIABLES {
+                set(name, value.into());
+            }
+        }
         PathBuf::from(DIRECTORY)
     } else {
         // The libraries would take the variables for a promise that the files are in their directory.

@@ -58,7 +58,7 @@ fn programs_find_the_api_where_their_libraries_look_for_it() {
             false,
             true,
             "",
-            "KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=7690 \
+            "KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=7690 KUBERNETES_SERVICE_PORT_HTTPS=7690 \
              KUBECONFIG=/var/run/secrets/kubernetes.io/serviceaccount/kubeconfig",
             directory.clone(),
         ),
@@ -73,14 +73,14 @@ fn programs_find_the_api_where_their_libraries_look_for_it() {
             true,
             true,
             "172.17.0.2",
-            "KUBERNETES_SERVICE_HOST=bosun.internal KUBERNETES_SERVICE_PORT=7690",
+            "KUBERNETES_SERVICE_HOST=bosun.internal KUBERNETES_SERVICE_PORT=7690 KUBERNETES_SERVICE_PORT_HTTPS=7690",
             directory.clone(),
         ),
         (
             true,
             true,
             "",
-            "KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=7690",
+            "KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=7690 KUBERNETES_SERVICE_PORT_HTTPS=7690",
             directory.clone(),
         ),
     ] {

@@ -165,10 +165,15 @@ pub(super) fn drains_for_shutdown(record: &PodRecord) -> bool {
             .is_some_and(|ending| ending.cause == Cause::Shutdown)
 }
 
+/// Whether the cluster IPs of Services work in the pod.
+pub(super) fn reaches_cluster_ips(pod: &Pod, node: &NodeFacts) -> bool {
+    node.reach.bridge().is_some() || has_builtin_network(pod, node)
+}
+
 /// The variables for the Services in the pod's namespace, as the kubelet sets them.
 pub(super) fn service_variables(pod: &Pod, node: &NodeFacts) -> Vec<(String, OsString)> {
     let mut variables = Vec::new();
-    if (node.reach.bridge().is_none() && !has_builtin_network(pod, node))
+    if !reaches_cluster_ips(pod, node)
         || pod
             .spec
             .as_ref()

@@ -164,8 +164,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// The output of a container, during and after its run.
     fn logs(&self, request: LogRequest) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
 
-    /// The absolute path of the file with the output of a run that has begun, for log collectors. The file may appear only with the
-    /// first line. `None` if there will be none.
+    /// The absolute path of the file with the output of a run that has begun, for log collectors. Creates the file if the run has
+    /// written nothing yet, because a collector that uses inotify tries a link only once. `None` if the runtime has no such file.
     fn log_file(
         &self,
         _id: &ContainerId,

@@ -17,7 +17,7 @@ use crate::docker::{self, Docker};
 use crate::engine::Engine;
 use crate::error::EngineError;
 use crate::error::RuntimeError;
-use crate::logs::{logs_root, run_path};
+use crate::logs::{create_run_file, logs_root};
 
 /// The file in the data directory that stores which runtime it uses.
 const RECORD: &str = "runtime";
@@ -95,7 +95,11 @@ impl RuntimeKind {
     ) -> Result<Option<PathBuf>, RuntimeError> {
         match self {
             Self::Process | Self::Mixed | Self::Builtin | Self::Containerd(_) => {
-                let path = run_path(&logs_root(directory), id);
+                let root = logs_root(directory);
+                let path = create_run_file(&*host.disk, &root, id).map_err(|source| RuntimeError::File {
+                    path: root.display().to_string(),
+                    source,
+                })?;
                 Ok(Some(std::path::absolute(&path).unwrap_or(path)))
             }
             Self::Docker(socket) => {

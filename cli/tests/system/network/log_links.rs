@@ -33,6 +33,9 @@ pub(super) fn check_collector(team: &Team, placement: &str, other_directory: &st
     start_collector(team, "collector", placement, other_directory);
     start("short", "true");
     let namespace = &team.namespace;
+    // The collector itself writes nothing.
+    let own = format!("cat /var/log/containers/collector_{namespace}_c-*.log && echo has a file");
+    team.expect("collector", &own, "has a file");
     for pod in ["early", "short"] {
         let uid = team.field(&format!("pod/{pod}"), ".metadata.uid");
         for link in [

@@ -94,6 +94,14 @@ pub(crate) fn run_path(root: &Path, id: &ContainerId) -> PathBuf {
     pod_directory(root, &id.pod_uid).join(file_name(id))
 }
 
+/// Creates the current log file of a run, unless the run has written a line already. Returns its path.
+pub(crate) fn create_run_file(disk: &dyn Disk, root: &Path, id: &ContainerId) -> std::io::Result<PathBuf> {
+    let path = run_path(root, id);
+    disk.create_directory(&pod_directory(root, &id.pod_uid))?;
+    disk.open(&path, OpenMode::WriteOrCreate)?;
+    Ok(path)
+}
+
 /// The rotated log file of a run.
 pub(crate) fn rotated_path(path: &Path) -> PathBuf {
     path.with_added_extension("1")

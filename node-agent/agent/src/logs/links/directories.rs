@@ -68,15 +68,15 @@ impl Directories {
         })
     }
 
-    /// Creates both links to `file`, which may not exist yet.
+    /// Creates both links to `file`.
     pub(super) fn link(&self, names: &LinkNames, file: &Path) -> io::Result<()> {
         let in_pods = self.pods.join(&names.in_pods);
         put_link(&in_pods, file)?;
         put_link(&self.containers.join(&names.in_containers), &in_pods)
     }
 
-    /// Removes the links whose file is gone. The `current` ones, by their path below `pods`, stay: a container's file appears with
-    /// its first line, and is missing for a moment when it is rotated.
+    /// Removes the links whose file is gone. The `current` ones, by their path below `pods`, stay: a file is missing for a moment
+    /// when it is rotated.
     pub(super) fn sweep(&self, current: &BTreeSet<PathBuf>) {
         let is_current = |link: &Path| {
             link.strip_prefix(&self.pods)
@@ -154,17 +154,17 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         let directories = Directories::claim(root, Path::new("/data")).unwrap();
-        for pod in ["finished", "removed", "silent"] {
+        for pod in ["finished", "removed", "rotating"] {
             directories.link(&names(pod), Path::new("/moved")).unwrap();
             directories.link(&names(pod), &root.join(pod)).unwrap();
         }
         fs::write(root.join("finished"), "line").unwrap();
         fs::write(root.join("containers/foreign"), "").unwrap();
-        directories.sweep(&BTreeSet::from([names("silent").in_pods]));
-        assert_eq!(listing(&root.join("pods")), "finished silent");
+        directories.sweep(&BTreeSet::from([names("rotating").in_pods]));
+        assert_eq!(listing(&root.join("pods")), "finished rotating");
         assert_eq!(
             listing(&root.join("containers")),
-            "finished.log foreign silent.log"
+            "finished.log foreign rotating.log"
         );
         assert_eq!(fs::read(root.join("containers/finished.log")).unwrap(), b"line");
     }

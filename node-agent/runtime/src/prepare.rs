@@ -113,6 +113,8 @@ pub struct PodIsolation {
     /// Containers can do no more than their securityContext allows, and each pod has a network of its own. Once true, it stays so
     /// while the agent runs. Pods of namespaces with a Pod Security level run only on such nodes.
     pub is_isolated: bool,
+    /// The answer may change while the agent runs, as when containerd gets a network plugin, or the supervisor answers at last.
+    pub may_change: bool,
     /// What is wrong with the networks of pods, for people.
     pub warning: Option<String>,
 }

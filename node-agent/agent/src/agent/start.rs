@@ -144,9 +144,10 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (join_sender, join) = watch::channel(join);
     image_support::declare(&mut tasks, &config, &runtime, &join_sender, &sessions).await;
     network.request_addresses_later(&node, directory.path(), &join_sender, &sessions);
-    if node.has_images && !isolation.is_isolated {
+    if isolation.may_change && !isolation.is_isolated {
         let declaring = declare_later(
             Arc::clone(&runtime),
+            bridge,
             network.bridge(),
             join_sender,
             sessions.clone(),

@@ -56,6 +56,7 @@ pub(crate) async fn pod_isolation(
     });
     PodIsolation {
         is_isolated,
+        may_change: true,
         warning: cni::shared_range_warning(disk, &settings),
     }
 }

@@ -391,10 +391,9 @@ impl Runtime for SupervisedRuntime {
         match &shared.kind {
             RuntimeKind::Process => PodIsolation::default(),
             RuntimeKind::Mixed | RuntimeKind::Builtin => {
-                let missing = self
-                    .image_support()
-                    .await
-                    .map_or_else(Some, |support| support.missing_isolation);
+                let support = self.image_support().await;
+                let may_change = support.is_err() && bridge.is_some();
+                let missing = support.map_or_else(Some, |support| support.missing_isolation);
                 if let Some(reason) = &missing {
                     tracing::info!(
                         reason,
@@ -403,12 +402,13 @@ impl Runtime for SupervisedRuntime {
                 }
                 PodIsolation {
                     is_isolated: bridge.is_some() && missing.is_none(),
+                    may_change,
                     warning: None,
                 }
             }
             RuntimeKind::Docker(_) => PodIsolation {
                 is_isolated: true,
-                warning: None,
+                ..PodIsolation::default()
             },
             RuntimeKind::Containerd(socket) => {
                 pod_isolation(&shared.host, socket, &shared.directory, bridge).await

@@ -97,7 +97,10 @@ impl ApiForwarder {
         };
         if found == earlier {
             for address in lines.filter_map(|line| line.parse().ok()) {
-                forwarder.listen_at(address).await;
+                // After a reboot, the address returns only with the first pod, which asks for it again.
+                if let Err(error) = forwarder.try_listen_at(address).await {
+                    tracing::debug!(%address, %error, "cannot listen at an address of the previous agent");
+                }
             }
         } else if let Some(port) = found.filter(|port| *port != PORT) {
             forwarder.save(port, &BTreeSet::new());
@@ -120,22 +123,26 @@ impl ApiForwarder {
 
     /// Also listens at this address of the node.
     pub(crate) async fn listen_at(&self, address: IpAddr) {
+        if let Err(error) = self.try_listen_at(address).await {
+            tracing::warn!(%address, port = self.port, %error, "cannot listen for programs in pods, so they cannot use the API");
+        }
+    }
+
+    async fn try_listen_at(&self, address: IpAddr) -> std::io::Result<()> {
         let Some(port) = self.port else {
-            return;
+            return Ok(());
         };
         // Held until the end: all pods of a network may start at once.
         let mut listening = self.listening.lock().await;
         if address.is_loopback() || listening.addresses.contains(&address) {
-            return;
+            return Ok(());
         }
         let forwarding = &self.forwarding;
         let listens = forwarding.listen((address, port).into(), &mut listening.tasks);
-        if let Err(error) = listens.await {
-            tracing::warn!(%address, port, %error, "cannot listen for programs in pods, so they cannot use the API");
-            return;
-        }
+        listens.await?;
         listening.addresses.insert(address);
         self.save(port, &listening.addresses);
+        Ok(())
     }
 
     fn save(&self, port: u16, addresses: &BTreeSet<IpAddr>) {

@@ -199,7 +199,16 @@ const INTENDED: &[(&str, &[&str])] = &[
         "The recorded Kubernetes gives pods no default ServiceAccount, and etcd does not know whether more objects follow.",
         &[
             "Decision | *serviceAccountToken: Forbidden",
+            "Decision | update: Pod spec.automountServiceAccountToken = false",
+            "Decision | update: Pod spec.serviceAccount = ",
             "Object | lists: list limit=5",
+        ],
+    ),
+    (
+        "A pod may have its pull secrets from its account. An update without any keeps them, so that the pod's manifest can replace it.",
+        &[
+            r#"Decision | update: Pod spec.imagePullSecrets* = "<remove>""#,
+            "Decision | update: Pod spec.imagePullSecrets = []",
         ],
     ),
     (

@@ -66,7 +66,8 @@ impl Rules for Node {
         }
     }
 
-    /// A manifest that leaves out the tunnel or the range does not take the node out of the network.
+    /// A manifest that leaves out the tunnel or the range does not take the node out of the network. A client that does not know
+    /// `declaredFeatures` does not remove them, because the agent declares them only when it joins.
     fn keep_stored(&mut self, stored: &Self) {
         metadata::keep_annotations(self.metadata_mut(), stored.metadata(), &TUNNEL_ANNOTATIONS);
         metadata::keep_annotations(
@@ -75,6 +76,14 @@ impl Rules for Node {
             &[extended_resources::OF_AGENT, WATCHDOG_ANNOTATION],
         );
         extended_resources::follow_capacity(self, stored);
+        if let Some(new) = self
+            .status
+            .as_mut()
+            .filter(|new| new.declared_features.is_empty())
+        {
+            new.declared_features
+                .clone_from(&status(stored).declared_features);
+        }
         if offered_pod_cidr(stored).is_some() && spec(self).pod_cidr.is_empty() {
             self.spec
                 .get_or_insert_default()

@@ -330,6 +330,13 @@ mod tests {
     }
 
     #[test]
+    fn a_message_without_fields_has_no_properties() {
+        let document = read("apis/apiextensions.k8s.io/v1").to_string();
+        assert!(document.contains("CustomResourceSubresourceStatus"));
+        assert!(!document.contains(r#""properties":{}"#));
+    }
+
+    #[test]
     fn kubectl_finds_what_it_looks_for() {
         let document = read("apis/batch/v1");
         let schema = |name: &str| &document["components"]["schemas"][name];

@@ -100,7 +100,11 @@ fn of_message(message: &Message) -> Value {
         .collect();
     let required = message.fields.iter().filter(|field| field.is_required);
     let required: Vec<_> = required.map(|field| field.name).collect();
-    let mut schema = json!({"type": "object", "properties": properties});
+    let mut schema = json!({"type": "object"});
+    // Go's clients drop an empty map, and then find the document changed.
+    if !properties.is_empty() {
+        schema["properties"] = json!(properties);
+    }
     if !message.description.is_empty() {
         schema["description"] = message.description.into();
     }

@@ -474,7 +474,7 @@ fn spawn_rig_with(seed: u64) -> Shared {
         shutdown: script.lock().unwrap().shutdown.clone(),
         ..Config::new("node-1", vec!["one:1".to_owned()], "/data")
     };
-    tokio::spawn(async move { run(config, host, runtime).await.unwrap() });
+    tokio::spawn(async move { Box::pin(run(config, host, runtime)).await.unwrap() });
     script
 }
 

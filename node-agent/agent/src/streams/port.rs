@@ -198,7 +198,7 @@ mod tests {
                     Route::FromNode(address) => address.to_string(),
                     Route::InPod(uid, address) => format!("{address} in {uid}"),
                 });
-            assert_eq!(Vec::from_iter(routes).join(", "), expected);
+            assert_eq!(routes.collect::<Vec<_>>().join(", "), expected);
         }
     }
 }

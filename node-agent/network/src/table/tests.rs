@@ -1,5 +1,7 @@
 //! What the table should have. `cli/tests/system/network/` sends packets through it.
 
+use std::net::SocketAddrV4;
+
 use bosun_proto::network::{TCP, record_key};
 use bosun_proto::networking_v1::NetworkPolicy;
 use bosun_proto::node::network_record::Value;
@@ -7,7 +9,7 @@ use bosun_proto::node::{NetworkBackend, NetworkNamespace, NetworkPod, NetworkPor
 use bosun_proto::{Kind, Object, Resource};
 use serde_json::json;
 
-use super::services::{LocalFacts, frontends};
+use super::services::{Frontend, LocalFacts, frontends};
 use super::*;
 use crate::testing::{address, backend, put, service, view};
 
@@ -82,11 +84,8 @@ fn a_node_chooses_only_backends_that_can_answer() {
         ),
         (
             |_, facts| {
-                facts.redirects = [(
-                    (TCP, "10.192.0.2:1".parse().unwrap()),
-                    "192.0.2.1:7".parse().unwrap(),
-                )]
-                .into()
+                let [endpoint, target] = ["10.192.0.2:1", "192.0.2.1:7"].map(|text| text.parse().unwrap());
+                facts.redirects = [((TCP, endpoint), target)].into();
             },
             "[[2, 7], [2, 7]] 0",
         ),
@@ -114,17 +113,9 @@ fn a_node_chooses_only_backends_that_can_answer() {
         };
         change(&mut service, &mut facts);
         let (frontends, warnings) = frontends(&service, &facts);
-        let ports = frontends.iter().map(|frontend| {
-            frontend
-                .backends
-                .iter()
-                .map(std::net::SocketAddrV4::port)
-                .collect()
-        });
-        assert_eq!(
-            format!("{:?} {}", ports.collect::<Vec<Vec<_>>>(), warnings.len()),
-            expected
-        );
+        let ports_of = |frontend: &Frontend| frontend.backends.iter().map(SocketAddrV4::port).collect();
+        let ports: Vec<Vec<_>> = frontends.iter().map(ports_of).collect();
+        assert_eq!(format!("{ports:?} {}", warnings.len()), expected);
     }
 }
 

@@ -171,7 +171,7 @@ fn a_webhook_decides_on_the_token_like_the_author() {
     let names = |spec: &mut PodSpec| spec.service_account_name = "robot".into();
     let refuses = |spec: &mut PodSpec| spec.automount_service_account_token = Some(false);
     let injects = |spec: &mut PodSpec| {
-        spec.init_containers = asked("initContainers: [{name: i, image: i}]").init_containers
+        spec.init_containers = asked("initContainers: [{name: i, image: i}]").init_containers;
     };
     assert_eq!(check("", injects), "default refuses");
     assert_eq!(check("", names), "robot volume c login");

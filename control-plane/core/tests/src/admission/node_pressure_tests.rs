@@ -67,7 +67,7 @@ fn a_cordon_has_one_event_at_its_start_and_one_at_its_end() {
     let mut fixture = Fixture::with_node();
     for cordoned in [true, false] {
         fixture.update::<Node>("n1", |node| {
-            node.spec.get_or_insert_default().unschedulable = cordoned
+            node.spec.get_or_insert_default().unschedulable = cordoned;
         });
         fixture.settle();
     }

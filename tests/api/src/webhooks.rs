@@ -8,7 +8,6 @@ mod services;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bosun_control_plane::{WebhookCall, WebhookClient, WebhookError};
@@ -22,7 +21,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::cluster::Cluster;
 use crate::http::{Http, Lines};
@@ -74,6 +73,8 @@ fn answer(url: &str, body: &[u8]) -> Vec<u8> {
 /// The webhook `gate` reports each call, and waits for the test before it answers.
 static GATE_CALLED: Notify = Notify::const_new();
 static GATE_OPENED: Notify = Notify::const_new();
+/// The webhook `slow` answers once this has a permit.
+static SLOW_MAY_ANSWER: Semaphore = Semaphore::const_new(0);
 
 #[derive(Debug)]
 struct Webhooks;
@@ -84,13 +85,12 @@ impl WebhookClient for Webhooks {
     }
 
     fn call<'a>(&'a self, call: &'a WebhookCall) -> BoxFuture<'a, Result<Vec<u8>, String>> {
-        if call.url.contains("/hang") {
+        if call.url.contains("/hang") || String::from_utf8_lossy(&call.body).contains("never-answered") {
             return Box::pin(pending());
         }
         Box::pin(async move {
             if call.url.contains("/slow") {
-                let never = String::from_utf8_lossy(&call.body).contains("never-answered");
-                tokio::time::sleep(Duration::from_millis(if never { 60_000 } else { 500 })).await;
+                drop(SLOW_MAY_ANSWER.acquire().await);
             }
             if call.url.contains("/gate") {
                 GATE_CALLED.notify_one();

@@ -183,7 +183,15 @@ async fn each_call_gets_its_whole_time_after_a_timeout() {
         "validating",
         "slow",
         "secrets",
-        json!({"timeoutSeconds": 3}),
+        json!({"timeoutSeconds": 5}),
+    )
+    .await;
+    configure(
+        http,
+        "validating",
+        "hang",
+        "configmaps",
+        json!({"timeoutSeconds": 1}),
     )
     .await;
     check(
@@ -192,6 +200,18 @@ async fn each_call_gets_its_whole_time_after_a_timeout() {
     )
     .await;
     let create = r#"POST CORE/secrets {"metadata": {"generateName": "s"}} => 201"#;
-    futures::future::join_all((0..12).map(|_| check(http, create))).await;
+    // The calls stay open for as long as another webhook needs to time out.
+    let delay = async {
+        check(
+            http,
+            r#"POST CORE/configmaps {"metadata": {"name": "c"}} => 500 deadline exceeded"#,
+        )
+        .await;
+        super::SLOW_MAY_ANSWER.add_permits(1);
+    };
+    tokio::join!(
+        futures::future::join_all((0..12).map(|_| check(http, create))),
+        delay
+    );
     server.stop().await;
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bosun_controllers::CONTROLLERS;
 use bosun_core::kinds::pod;
-use bosun_proto::core_v1::{Node, Taint};
+use bosun_proto::core_v1::{ContainerStatus, Node, Taint};
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use crate::Fixture;
@@ -240,6 +240,31 @@ fn at_work_on_shared_storage(fixture: &mut Fixture) -> BTreeSet<&'static str> {
     at_work(fixture)
 }
 
+/// The controllers that act when a pod cannot pull its image, and then its account appears.
+fn at_work_on_a_failed_pull(fixture: &mut Fixture) -> BTreeSet<&'static str> {
+    fixture.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: private}, spec: {serviceAccountName: late, containers: [{name: c, image: i}]}}",
+    );
+    fixture.settle();
+    fixture.report("private", false, |_, status| {
+        let mut container = ContainerStatus {
+            name: "c".into(),
+            ..ContainerStatus::default()
+        };
+        let waiting = container
+            .state
+            .get_or_insert_default()
+            .waiting
+            .get_or_insert_default();
+        waiting.reason = "ErrImagePull".into();
+        status.container_statuses = vec![container];
+    });
+    fixture.apply(
+        "{apiVersion: v1, kind: ServiceAccount, metadata: {name: late}, imagePullSecrets: [{name: login}]}",
+    );
+    at_work(fixture)
+}
+
 #[test]
 fn every_controller_is_seen_at_work() {
     let mut fixture = Fixture::with_node();
@@ -268,6 +293,7 @@ fn every_controller_is_seen_at_work() {
     fixture.delete(&Key::new(Kind::Namespace, "", "extra"), None);
     seen.extend(at_work(&mut fixture));
     seen.extend(at_work_on_shared_storage(&mut fixture));
+    seen.extend(at_work_on_a_failed_pull(&mut fixture));
     let node = fixture.snapshot().list(Kind::Node, None).next().map(Object::key);
     fixture.update::<Node>(&node.expect("there is one").name, |node| {
         node.spec.get_or_insert_default().taints.push(Taint {

@@ -36,7 +36,7 @@ fn a_pod_on_the_network_of_its_node_may_listen_on_its_pod_ip_alone() {
             "v1",
             "Pod",
             "a",
-            &format!("spec: {{nodeName: node-{node}, hostNetwork: {host_network}, {server}}}"),
+            &format!("spec: {{nodeName: node-{node}, hostNetwork: {host_network}, dnsPolicy: ClusterFirstWithHostNet, {server}}}"),
         );
         check_port_forward(&team);
         for client in ["a", "b", "c"] {

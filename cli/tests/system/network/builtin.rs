@@ -157,9 +157,9 @@ fn a_collector_reads_the_output_of_its_node_unless_another_agent_has_the_links()
     log_links::check_collector(&team, &format!("nodeName: node-1, {IMAGE}"), "/tmp");
     log_links::start_collector(&team, "second", &format!("nodeName: node-2, {IMAGE}"), "/tmp");
     let events = format!("bosun -n {} get events", team.namespace);
-    team.lab.hub.until(&format!(
-        "{events} | grep 'LogsNotLinked.*second.*/run/up/node-1'"
-    ));
+    team.lab
+        .hub
+        .until(&format!("{events} | grep 'LogsNotLinked.*second.*/node-1/data'"));
 }
 
 #[test]

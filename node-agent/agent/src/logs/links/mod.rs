@@ -31,7 +31,7 @@ const SWEEP_INTERVAL: TimeDelta = TimeDelta::minutes(1);
 /// The records of a node's pods, by uid.
 type Records = BTreeMap<Arc<str>, PodRecord>;
 
-/// The links of one agent. It keeps none until it is told to, or a pod wants to read them.
+/// The links of one agent. Without `--link-logs`, there are none until a collector is on the node.
 pub(crate) struct LogLinks<R> {
     host: Host,
     runtime: Arc<R>,

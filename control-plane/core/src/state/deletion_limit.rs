@@ -42,3 +42,30 @@ impl Snapshot {
         self.deletion_limit.as_deref()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_manifests::objects_from_yaml;
+
+    #[test]
+    fn a_review_holds_until_more_than_the_status_changes() {
+        let pod = |metadata: &str, rest: &str| {
+            let text = format!("{{apiVersion: v1, kind: Pod, metadata: {{name: p, {metadata}}}, {rest}}}");
+            objects_from_yaml(&text).unwrap().remove(0)
+        };
+        let limit = DeletionLimit {
+            allowed: [("u".to_owned(), pod("uid: u", ""))].into(),
+            reason: None,
+        };
+        for (metadata, rest, expected) in [
+            ("uid: u", "status: {phase: Running}", true),
+            ("uid: other", "", false),
+            ("uid: u, labels: {a: b}", "", false),
+            ("uid: u, annotations: {a: b}", "", false),
+            ("uid: u", "spec: {nodeName: n}", false),
+        ] {
+            assert_eq!(limit.allows(&pod(metadata, rest)), expected, "{metadata} {rest}");
+        }
+    }
+}

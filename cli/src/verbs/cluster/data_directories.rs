@@ -189,10 +189,39 @@ mod tests {
                 "their-node" => put_node(theirs),
                 "identity" => put(format!("{SERVER_DIRECTORY}/identity"), &identity),
                 "raft" => put(format!("{SERVER_DIRECTORY}/raft/log"), ""),
+                // Like a link without its target, a simulated file has a name, and lists as not found.
+                "dangling-link" => put(SERVER_DIRECTORY.into(), ""),
                 other => put(format!("{AGENT_DIRECTORY}/{other}"), ""),
             }
         }
         disk
+    }
+
+    #[test]
+    fn the_keyring_goes_where_systemd_keeps_the_directory() {
+        let keyring = Keyring::generate().unwrap();
+        for (words, directory) in [
+            ("", SERVER_DIRECTORY),
+            ("our-node", SERVER_DIRECTORY),
+            ("our-keyring", SERVER_DIRECTORY),
+            ("their-private-keyring", PRIVATE_SERVER_DIRECTORY),
+            ("dangling-link", PRIVATE_SERVER_DIRECTORY),
+        ] {
+            let directories = DataDirectories::inspect(&machine(words, &keyring, &keyring)).unwrap();
+            let expected = Path::new(directory).join("keyring");
+            assert_eq!(directories.keyring(), expected, "{words}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_read_does_not_count_as_empty() {
+        let (host, path) = (Host::system(), "/dev/null/unreadable");
+        for error in [
+            names(&*host.disk, path).unwrap_err(),
+            read_settings(&*host.disk, path).unwrap_err(),
+        ] {
+            assert_eq!(error.to_string(), format!("cannot read {path}"));
+        }
     }
 
     #[test]

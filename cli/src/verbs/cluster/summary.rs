@@ -50,7 +50,35 @@ Pods on a server's machine can take over the cluster. To prevent that, run this 
 
 #[cfg(test)]
 mod tests {
+    use super::super::settings::Server;
     use super::*;
+    use bosun_core::network::RangeSettings;
+    use std::net::Ipv4Addr;
+
+    #[test]
+    fn only_the_first_server_prints_the_command_for_the_others() {
+        let server = |others| Server {
+            address: Ipv4Addr::new(10, 0, 0, 1),
+            others,
+            ranges: RangeSettings::default(),
+        };
+        for (server, expected) in [
+            (Some(server(Vec::new())), true),
+            (Some(server(vec!["b:1".to_owned()])), false),
+            (None, false),
+        ] {
+            let wanted = Wanted {
+                name: "a".to_owned(),
+                address: None,
+                allows_wider_routes: false,
+                server,
+            };
+            let text = of(&wanted, &CheckNodeResponse::default());
+            assert!(text.starts_with("The node a is Ready.\n"), "{text}");
+            let has_command = text.contains("join --control-plane 10.0.0.1:7600");
+            assert_eq!(has_command, expected, "{text}");
+        }
+    }
 
     #[test]
     fn a_cluster_survives_only_with_a_spare_server_and_a_spare_node() {

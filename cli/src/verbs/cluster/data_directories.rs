@@ -3,7 +3,7 @@
 use super::role::Role;
 use super::settings::{AGENT_FILE, SERVER_FILE, ServiceState};
 use crate::daemons::node_key;
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, ensure};
 use bosun_host::Disk;
 use bosun_identity::{AuthorityDigest, Keyring};
 use std::io;
@@ -65,9 +65,13 @@ impl DataDirectories {
         let paths: Vec<_> = foreign
             .map(|directory| directory.path.display().to_string())
             .collect();
-        if !paths.is_empty() {
-            return Err(foreign_data(&paths.join(" and ")));
-        }
+        ensure!(
+            paths.is_empty(),
+            "this machine has the data of another cluster in {}. Nothing was changed. If you have restored a backup there, go on with \"Restore \
+             a backup\" in docs/operate/operations.md. If that data is no longer needed here, run `systemctl disable bosun-server bosun-agent`, \
+             reboot, and move away that data and its file in /etc/bosun",
+            paths.join(" and ")
+        );
         Ok(())
     }
 }
@@ -76,18 +80,14 @@ impl DataDirectory {
     /// Fails if the server's data is from before a restore or a recovery, both of which keep the keyring. With two such servers, the old
     /// cluster would run again beside the new one.
     pub(super) fn require_cluster_id(&self, cluster_id: &str) -> Result<()> {
-        match &self.cluster_id {
-            Some(stored) if stored != cluster_id => Err(foreign_data(&self.path.to_string_lossy())),
-            Some(_) | None => Ok(()),
-        }
+        ensure!(
+            self.cluster_id.as_ref().is_none_or(|stored| stored == cluster_id),
+            "this machine's server has data from before a restore or a recovery. Nothing was changed. Run `systemctl stop bosun-server`, move {} \
+             away, and run this command again",
+            self.path.display()
+        );
+        Ok(())
     }
-}
-
-fn foreign_data(paths: &str) -> anyhow::Error {
-    anyhow!(
-        "this machine has the data of another cluster, or from before a restore, in {paths}. Nothing was changed. If that data is no longer \
-         needed here, run `systemctl disable bosun-server bosun-agent`, reboot, and move that data and /etc/bosun away"
-    )
 }
 
 fn server_directory(disk: &dyn Disk) -> Result<DataDirectory> {

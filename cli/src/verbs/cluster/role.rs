@@ -8,7 +8,7 @@ use crate::failure::UsageError;
 use crate::options::ParsedInvitation;
 use crate::raw_terminal::RawTerminal;
 use crate::verbs::login;
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bosun_client::{ApiError, Client};
 use bosun_core::network::RangeSettings;
 use bosun_host::Host;
@@ -135,6 +135,21 @@ pub(super) async fn own_node(
         Err(error) if error.reason() == Some("Unauthorized") => Ok(None),
         Err(error) => Err(explain(error)),
     }
+}
+
+/// Fails if the Node `name`, which exists, is not that of this machine's agent. The servers would refuse the agent.
+pub(super) async fn require_own_node(
+    context: &CommandContext,
+    authority: AuthorityDigest,
+    servers: &[String],
+    name: &str,
+) -> Result<()> {
+    ensure!(
+        own_node(context, authority, servers, name).await?.is_some(),
+        "the cluster has a node \"{name}\" already: if its machine is gone or was set up again, run `bosun delete node {name}` on a server; if it \
+         is another machine, give this one another --node-name"
+    );
+    Ok(())
 }
 
 /// A client with the key of this machine's agent, or with a key that no cluster knows if the agent has none yet.

@@ -1,7 +1,7 @@
 //! Writes the files, starts the services, and waits for them.
 
 use super::data_directories::{AGENT_DIRECTORY, DataDirectories};
-use super::role::{Role, own_node};
+use super::role::{Role, own_node, require_own_node};
 use super::settings::{self, AGENT_FILE, Files, INVITATION, SERVER_FILE, Wanted};
 use super::systemd::{AGENT_UNIT, Invocation, SERVER_UNIT, UNIT_FILES};
 use crate::command_context::CommandContext;
@@ -146,6 +146,11 @@ impl SetUp<'_> {
         let authority = connection.authority_digest.parse()?;
         if is_served(authority, &connection.servers).await? {
             return Ok(None);
+        }
+        // Unlike `join`, `init` had no server to ask before.
+        let name = &self.wanted.name;
+        if client.check_node(name, None).await?.node.is_some() {
+            require_own_node(self.context, authority, &connection.servers, name).await?;
         }
         let invitation = invite_one_node(self.context, &client, authority, connection.servers).await?;
         Ok(Some(invitation))

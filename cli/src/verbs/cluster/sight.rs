@@ -1,10 +1,10 @@
 //! What a machine learns about its cluster before it changes anything.
 
 use super::data_directories::DataDirectory;
-use super::role::{Role, explain, own_node};
+use super::role::{Role, explain, require_own_node};
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use bosun_proto::network::Ranges;
 use futures::future::join_all;
 use std::time::Duration;
@@ -52,15 +52,8 @@ pub(super) async fn look(
             cluster.servers.join(", ")
         );
         // With an invitation, the servers check the name.
-        if cluster.node.is_some()
-            && own_node(context, keyring.authority.digest(), servers, name)
-                .await?
-                .is_none()
-        {
-            bail!(
-                "the cluster has a node \"{name}\" already: if its machine is gone or was set up again, run `bosun delete node {name}` on a \
-                 server; if it is another machine, give this one another --node-name"
-            );
+        if cluster.node.is_some() {
+            require_own_node(context, keyring.authority.digest(), servers, name).await?;
         }
     }
     Ok(Sight {

@@ -51,22 +51,23 @@ async fn try_to_run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, 
         .with_running(&id, |running| Arc::clone(&running.container.exec_starts));
     let starts = starts.ok_or(StreamError::NotRunning)?;
     let permit = starts.acquire_owned().await.map_err(|_| StreamError::Stopping)?;
-    let (reply, launched) = oneshot::channel();
-    let (launching, starting) = (Arc::clone(shared), Arc::clone(shared));
-    let start = move || {
-        begin_for_client(&starting, request, reply);
-        drop(permit);
-    };
-    // In a task of its own, which goes on if the client disconnects.
-    bosun_host::spawn(async move {
-        if let Some(recovered) = launching.recovered.get() {
-            recovered.launchers.run(start).await;
-        }
-    });
-    let launched = launched.await.map_err(|_| StreamError::Stopping)??;
     let (sender, output) = mpsc::channel(OUTPUT_CHUNKS_MAX);
     let (input, pieces) = mpsc::channel(INPUT_CHUNKS_MAX);
-    bosun_host::spawn(forward(Arc::clone(shared), id, launched, pieces, sender));
+    let (reply, started) = oneshot::channel();
+    let shared = Arc::clone(shared);
+    // This task goes on if the client disconnects, so it alone holds the process. A command that is not reaped keeps its container from ending.
+    bosun_host::spawn(async move {
+        let launched = begin_for_client(&shared, request, sender.clone()).await;
+        drop(permit);
+        match launched {
+            Ok(launched) => {
+                drop(reply.send(Ok(())));
+                forward(shared, id, launched, pieces, sender).await;
+            }
+            Err(error) => drop(reply.send(Err(error))),
+        }
+    });
+    started.await.map_err(|_| StreamError::Stopping)??;
     Ok(Exec { input, output })
 }
 
@@ -78,20 +79,20 @@ pub(super) fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), 
 }
 
 /// Starts the process on a launcher thread, unless the runtime is stopping or the client has disconnected.
-fn begin_for_client(
-    shared: &Shared,
+async fn begin_for_client(
+    shared: &Arc<Shared>,
     request: ExecRequest,
-    reply: oneshot::Sender<Result<Launched, StreamError>>,
-) {
-    let Some(recovered) = shared.recovered.get() else {
-        return;
+    client: mpsc::Sender<Result<ExecOutput, StreamError>>,
+) -> Result<Launched, StreamError> {
+    let recovered = shared.recovered.get().ok_or(StreamError::Stopping)?;
+    let shared = Arc::clone(shared);
+    let start = move || {
+        let is_wanted = !shared.runs.is_stopping() && !client.is_closed();
+        let recovered = shared.recovered.get().filter(|_| is_wanted)?;
+        Some(begin(&shared, recovered, request))
     };
-    if shared.runs.is_stopping() || reply.is_closed() {
-        return;
-    }
-    if let Err(Ok(unwanted)) = reply.send(begin(shared, recovered, request)) {
-        kill_and_reap(&*shared.host.disk, unwanted.pid);
-    }
+    let begun = recovered.launchers.run(start).await.flatten();
+    begun.unwrap_or(Err(StreamError::Stopping))
 }
 
 fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result<Launched, StreamError> {

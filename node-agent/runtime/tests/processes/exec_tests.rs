@@ -1,15 +1,21 @@
 //! Exec commands in containers that are processes, through a supervisor as in production.
 
 use std::ffi::OsString;
+use std::fs;
 use std::os::unix::ffi::OsStringExt;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use bosun_host::Host;
+use bosun_runtime::process::ProcessRuntime;
 use bosun_runtime::{
-    ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest, Runtime, StreamRequest, TerminalSize,
+    ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest, Runtime, StopSignal, StreamRequest, TerminalSize,
 };
 use bosun_runtime_testing::processes::{LONG, gone, id, rig, rig_with_sleeper, shell, whole};
 use bytes::Bytes;
+use futures::FutureExt as _;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 fn reading() -> ExecRequest {
@@ -117,6 +123,40 @@ async fn a_command_ends_with_its_client_and_so_do_its_children() {
         0,
         "the container goes on"
     );
+}
+
+/// A busy supervisor saw the start and the disconnect at once. The zombie then kept its PID namespace, and so its pod, from ending.
+#[tokio::test]
+async fn a_command_is_reaped_if_its_client_leaves_without_having_seen_the_start() {
+    let directory = tempfile::tempdir().unwrap();
+    // Without a supervisor, so that the test decides when the start is polled.
+    let runtime = ProcessRuntime::new(Host::system(), directory.path());
+    let (sender, mut events) = mpsc::channel(64);
+    runtime.recover(sender).await.unwrap();
+    runtime.start(shell("p", "exec sleep 30"));
+    events.recv().await.unwrap();
+    let file = directory.path().join("pid");
+    let request = ExecRequest {
+        id: id("p", 0),
+        command: shell("p", &format!("echo $$ >{}; exec sleep 30", file.display())).command,
+        ..ExecRequest::default()
+    };
+    let mut starting = Box::pin(runtime.connect(StreamRequest::Exec(request)));
+    assert!(starting.as_mut().now_or_never().is_none());
+    let pid = loop {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        if let Some(pid) = fs::read_to_string(&file).unwrap_or_default().strip_suffix('\n') {
+            break pid.to_owned();
+        }
+    };
+    drop(starting);
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while Path::new("/proc").join(&pid).exists() {
+        assert!(Instant::now() < deadline, "the command was not ended and reaped");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    runtime.signal(&id("p", 0), StopSignal::Kill);
+    events.recv().await.unwrap();
 }
 
 #[tokio::test]

@@ -1,9 +1,7 @@
 //! Exec commands in containers that are processes, through a supervisor as in production.
 
 use std::ffi::OsString;
-use std::fs;
 use std::os::unix::ffi::OsStringExt;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -12,7 +10,9 @@ use bosun_runtime::process::ProcessRuntime;
 use bosun_runtime::{
     ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest, Runtime, StopSignal, StreamRequest, TerminalSize,
 };
-use bosun_runtime_testing::processes::{LONG, gone, id, rig, rig_with_sleeper, shell, whole};
+use bosun_runtime_testing::processes::{
+    LONG, gone, id, rig, rig_with_sleeper, shell, state_and_parent, whole,
+};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use tokio::sync::mpsc;
@@ -128,9 +128,9 @@ async fn a_command_ends_with_its_client_and_so_do_its_children() {
 /// A busy supervisor saw the start and the disconnect at once. The zombie then kept its PID namespace, and so its pod, from ending.
 #[tokio::test]
 async fn a_command_is_reaped_if_its_client_leaves_without_having_seen_the_start() {
-    let directory = tempfile::tempdir().unwrap();
+    let (host, directory) = (Host::system(), tempfile::tempdir().unwrap());
     // Without a supervisor, so that the test decides when the start is polled.
-    let runtime = ProcessRuntime::new(Host::system(), directory.path());
+    let runtime = ProcessRuntime::new(host.clone(), directory.path());
     let (sender, mut events) = mpsc::channel(64);
     runtime.recover(sender).await.unwrap();
     runtime.start(shell("p", "exec sleep 30"));
@@ -145,13 +145,14 @@ async fn a_command_is_reaped_if_its_client_leaves_without_having_seen_the_start(
     assert!(starting.as_mut().now_or_never().is_none());
     let pid = loop {
         tokio::time::sleep(Duration::from_millis(2)).await;
-        if let Some(pid) = fs::read_to_string(&file).unwrap_or_default().strip_suffix('\n') {
-            break pid.to_owned();
+        let text = String::from_utf8(host.disk.read(&file).unwrap_or_default()).unwrap();
+        if let Ok(pid) = text.trim().parse() {
+            break pid;
         }
     };
     drop(starting);
     let deadline = Instant::now() + Duration::from_secs(20);
-    while Path::new("/proc").join(&pid).exists() {
+    while state_and_parent(pid).is_some() {
         assert!(Instant::now() < deadline, "the command was not ended and reaped");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }

@@ -30,7 +30,7 @@ pub(super) struct Shared {
     pub(super) kind: RuntimeKind,
     /// The path of the watchdog device, if the agent has one.
     pub(super) watchdog_device: OnceLock<String>,
-    /// [`Runtime::stop_all`] was called.
+    /// [`Runtime::stop_all`](crate::Runtime::stop_all) was called.
     pub(super) stopping: AtomicBool,
     /// All containers have stopped.
     pub(super) stopped: watch::Sender<bool>,

@@ -67,10 +67,7 @@ try_restore_on_old_machine() {
     local machine
     step 'a backup is restored on a machine that had joined'
     back_up_for second
-    for machine in first second third; do
-        on "$machine" 'sudo rm -rf /var/lib/private/bosun/server.old'
-        follow_manual "$machine" 'systemctl disable' mv
-    done
+    for machine in first second third; do follow_manual "$machine" 'systemctl disable' mv; done
     restore_on second
     follow_manual second 'systemctl enable'
     expect leader on second 'sudo bosun servers'

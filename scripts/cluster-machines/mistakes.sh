@@ -38,7 +38,7 @@ try_second_runs() {
 }
 
 try_mistakes() {
-    local before join='ssh fourth sudo bosun cluster join' as_server
+    local before change join='ssh fourth sudo bosun cluster join' as_server
     as_server="$join --control-plane $(address first):7600"
     step 'mistakes change nothing'
     create_machine fourth
@@ -52,6 +52,14 @@ try_mistakes() {
     on fourth 'sudo mv /usr/sbin/nft /root/'
     refuses fourth 'install the package nftables' 'sudo bosun cluster init'
     on fourth 'sudo mv /root/nft /usr/sbin/'
+    on fourth 'sudo mkdir --mode 700 /var/lib/bosun'
+    refuses fourth 'chmod 755 /var/lib/bosun' 'sudo bosun cluster init'
+    says first 'has changed nothing' "$invitation | $join --dry-run"
+    refuses fourth 'only root may enter' 'sudo chmod 750 /var/lib/bosun && sudo bosun cluster init --dry-run'
+    for change in 'chmod 755' 'install -d -m 750 -g daemon' 'install -d -m 700 -o daemon'; do
+        says fourth 'has changed nothing' "sudo $change /var/lib/bosun && sudo bosun cluster init --dry-run"
+    done
+    on fourth 'sudo rmdir /var/lib/bosun'
     refuses first 'never makes a server' "$invitation | $as_server"
     refuses first 'add --control-plane' "$keyring | $join"
     refuses first 'has expired' "text=\$($invitation --valid-for 1s); sleep 3; echo \$text | $join"

@@ -9,6 +9,8 @@ use bosun_identity::{AuthorityDigest, Keyring};
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// Contains the directories of both services.
+pub(super) const PARENT_DIRECTORY: &str = "/var/lib/bosun";
 /// As in the units of scripts/systemd/.
 pub(super) const AGENT_DIRECTORY: &str = "/var/lib/bosun/agent";
 const SERVER_DIRECTORY: &str = "/var/lib/bosun/server";
@@ -92,7 +94,7 @@ impl DataDirectory {
 
 fn server_directory(disk: &dyn Disk) -> Result<DataDirectory> {
     let has_entry =
-        names(disk, "/var/lib/bosun")?.is_some_and(|names| names.iter().any(|name| name == "server"));
+        names(disk, PARENT_DIRECTORY)?.is_some_and(|names| names.iter().any(|name| name == "server"));
     let is_dangling_link = has_entry && names(disk, SERVER_DIRECTORY)?.is_none();
     let path = if is_dangling_link || names(disk, PRIVATE_SERVER_DIRECTORY)?.is_some() {
         PRIVATE_SERVER_DIRECTORY

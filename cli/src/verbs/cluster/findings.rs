@@ -1,5 +1,6 @@
 //! What keeps a machine from being a good server or node, and the cure for each. Pure.
 
+use super::data_directories::PARENT_DIRECTORY;
 use super::machine::Machine;
 
 /// The oldest kernel that the built-in runtime supports (docs/use/images.md).
@@ -57,6 +58,11 @@ fn problems(machine: &Machine) -> Vec<String> {
     if let Some(address) = machine.foreign_address {
         found.push(format!(
             "no interface of this machine has the address {address}; give --address one of those that `ip address` shows"
+        ));
+    }
+    if machine.is_server_locked_out {
+        found.push(format!(
+            "only root may enter {PARENT_DIRECTORY}, so the server's user cannot reach its data; run `sudo chmod 755 {PARENT_DIRECTORY}`"
         ));
     }
     let ahead = machine.clock_ahead_seconds;
@@ -140,6 +146,7 @@ mod tests {
             network_obstacles: Vec::new(),
             taken_ports: Vec::new(),
             foreign_address: None,
+            is_server_locked_out: false,
             has_ufw: false,
             has_firewalld: false,
             silent_servers: Vec::new(),
@@ -179,6 +186,7 @@ mod tests {
             |it| it.foreign_address = "10.0.0.9".parse().ok(),
             "!give --address",
         );
+        check(|it| it.is_server_locked_out = true, "!chmod 755 /var/lib/bosun");
         check(|it| it.clock_ahead_seconds = 10, "");
         check(|it| it.clock_ahead_seconds = 11, "!11 s ahead of");
         check(|it| it.clock_ahead_seconds = -11, "!11 s behind");

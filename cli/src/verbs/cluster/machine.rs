@@ -1,6 +1,6 @@
 //! Asks the kernel and the programs of this machine what a server and a node need to know. Changes nothing.
 
-use super::data_directories::DataDirectories;
+use super::data_directories::{DataDirectories, PARENT_DIRECTORY};
 use super::settings::{SERVER_PORT, Wanted};
 use super::sight::Sight;
 use super::systemd::{self, SERVER_UNIT, succeeds};
@@ -8,6 +8,7 @@ use crate::command_context::CommandContext;
 use bosun_host::Disk;
 use bosun_runtime::linux::node_limits;
 use bosun_runtime::linux::proc::read_proc;
+use rustix::fs::{Mode, stat};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 
@@ -27,6 +28,8 @@ pub(super) struct Machine {
     pub(super) taken_ports: Vec<String>,
     /// The address of the server, if no interface has it.
     pub(super) foreign_address: Option<Ipv4Addr>,
+    /// Whether the server, which does not run as root, could not reach its data directory.
+    pub(super) is_server_locked_out: bool,
     pub(super) has_ufw: bool,
     pub(super) has_firewalld: bool,
     /// The servers that vote, but do not answer this machine.
@@ -62,6 +65,7 @@ impl Machine {
             network_obstacles: network_obstacles.map(|error| format!("{error:#}")).collect(),
             taken_ports: taken_ports(context, wanted, directories).await,
             foreign_address: server_address.filter(|address| !can_bind_udp(*address, 0)),
+            is_server_locked_out: wanted.server.is_some() && can_only_root_enter(PARENT_DIRECTORY),
             has_ufw: is_ufw_enabled(disk),
             has_firewalld: systemd::is_active("firewalld").await,
             silent_servers: sight.silent_servers.clone(),
@@ -100,6 +104,15 @@ async fn taken_ports(
 )]
 fn can_bind_udp(address: Ipv4Addr, port: u16) -> bool {
     UdpSocket::bind((address, port)).is_ok()
+}
+
+/// A server or an agent that root has started by hand creates the parents of its data directory with such permissions.
+fn can_only_root_enter(directory: &str) -> bool {
+    stat(directory).is_ok_and(|status| {
+        let mode = Mode::from_raw_mode(status.st_mode);
+        let can_other_group_enter = status.st_gid != 0 && mode.contains(Mode::XGRP);
+        status.st_uid == 0 && !can_other_group_enter && !mode.contains(Mode::XOTH)
+    })
 }
 
 /// The service of ufw is active even while its firewall is off.

@@ -1,6 +1,6 @@
 //! Writes the files, starts the services, and waits for them.
 
-use super::data_directories::{AGENT_DIRECTORY, DataDirectories};
+use super::data_directories::{AGENT_DIRECTORY, DataDirectories, PARENT_DIRECTORY};
 use super::role::{Role, own_node, require_own_node};
 use super::settings::{self, AGENT_FILE, Files, INVITATION, SERVER_FILE, Wanted};
 use super::systemd::{AGENT_UNIT, Invocation, SERVER_UNIT, UNIT_FILES};
@@ -82,7 +82,7 @@ impl SetUp<'_> {
             self.write(path, text)?;
             chmod(path, PUBLIC_FILE)?;
         }
-        self.create_public_directory(Path::new("/var/lib/bosun"))?;
+        self.create_public_directory(Path::new(PARENT_DIRECTORY))?;
         if let (Some(server), Some(text)) = (&self.wanted.server, &self.files.server) {
             let service = self.start_server(text).await?;
             let client = self.role.client(self.context)?;

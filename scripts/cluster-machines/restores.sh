@@ -55,7 +55,7 @@ try_restore_on_new_machine() {
     follow_manual first echo 'systemctl enable'
     refuses first 'bosun delete node first' 'sudo bosun cluster init'
     expect deleted on first 'sudo bosun delete node first'
-    says first 'it has one server' "$(join_command first first)"
+    says first 'it has one server' "sudo sh -c '$(manual_command 'bosun cluster join' first)'"
     refuses first 'move /var/lib/private/bosun/server away' "$(join_command first second)"
     follow_manual second mv
     says first 'both of its two servers' "$(join_command first second)"
@@ -71,7 +71,8 @@ try_restore_on_old_machine() {
     restore_on second
     follow_manual second 'systemctl enable'
     expect leader on second 'sudo bosun servers'
-    for machine in second first; do says second 'is Ready' "$(join_command second "$machine")"; done
+    follow_manual second 'bosun cluster join'
+    says second 'is Ready' "$(join_command second first)"
     says second 'survives the loss' "$(join_command second third)"
     check_restored second
 }

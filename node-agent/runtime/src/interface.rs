@@ -119,8 +119,10 @@ pub trait Runtime: Send + Sync + 'static {
     /// Runtimes without fenced containers ignore it.
     fn extend_lease(&self, _until: Instant) {}
 
-    /// Lets a paused container go on; `Started` follows. `lease_end` is the end of the lease under which the agent has found that the
-    /// pod was not replaced. Does nothing from then on, even if the runtime has a later lease: the request may have been delayed.
+    /// Lets a paused container go on. `Started` follows, or only `Ended` if the container exits at once.
+    ///
+    /// `lease_end` is the end of the lease under which the agent has found that the pod was not replaced. The request does nothing from
+    /// then on, even if the runtime has a later lease: it may have been delayed.
     fn resume(&self, _id: &ContainerId, _lease_end: Instant) {}
 
     /// Where the runtime itself provides the NFS export `SERVER:PATH`. `None` if the agent has to mount it.

@@ -100,8 +100,15 @@ pub async fn only_a_timely_request_under_a_lease_ends_a_pause(rig: &mut Rig) {
     rig.connect().await;
     assert!(matches!(rig.found(&spec), RunState::Paused { .. }));
     ticks.assert_stopped_at(count);
-    rig.resume(&spec).await;
-    assert_eq!(rig.ended().await.exit_code, 7, "it gets SIGTERM after the pause");
+    rig.extend_lease();
+    rig.runtime().resume(&spec.id, rig.clock.instant() + LEASE);
+    // The container exits at once, so `Ended` can come without `Started`.
+    let ended = match rig.next().await {
+        RuntimeEvent::Started { .. } => rig.ended().await,
+        RuntimeEvent::Ended { ended, .. } => ended,
+        event @ RuntimeEvent::Paused { .. } => panic!("{event:?}"),
+    };
+    assert_eq!(ended.exit_code, 7, "it gets SIGTERM after the pause");
 }
 
 pub async fn commands_are_paused_with_their_container(rig: &mut Rig) {

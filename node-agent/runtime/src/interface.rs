@@ -121,8 +121,8 @@ pub trait Runtime: Send + Sync + 'static {
 
     /// Lets a paused container go on. `Started` follows, or only `Ended` if the container exits at once.
     ///
-    /// `lease_end` is the end of the lease under which the agent has found that the pod was not replaced. The request does nothing from
-    /// then on, even if the runtime has a later lease: it may have been delayed.
+    /// `lease_end` is the end of the lease under which the agent has found that the pod was not replaced. From then on, the runtime
+    /// ignores the request even if it has a later lease, because the request may have been delayed.
     fn resume(&self, _id: &ContainerId, _lease_end: Instant) {}
 
     /// Where the runtime itself provides the NFS export `SERVER:PATH`. `None` if the agent has to mount it.

@@ -1,4 +1,4 @@
-# Adds a registry with the images of scripts/debian-images to docker-compose.yml, for BOSUN_REGISTRY_MIRROR=http://registry:5000.
+# Adds a registry with the images of tests/trials/debian-images to docker-compose.yml, for BOSUN_REGISTRY_MIRROR=http://registry:5000.
 
 services:
   registry:

@@ -39,7 +39,7 @@ start_hub() {
     ip link set lo up
     ip link add switch up type bridge
     ip address add "$hub/24" dev switch
-    scripts/debian-images serve 5000 "$hub" &>"$logs/registry.log" &
+    tests/trials/debian-images serve 5000 "$hub" &>"$logs/registry.log" &
     busybox httpd -f -p "$hub:8000" -h target/package &
     openssl req -x509 -newkey rsa:2048 -nodes -keyout "$logs/pebble.key" -out "$logs/pebble.crt" -subj /CN=pebble \
         -addext "subjectAltName=IP:$hub" 2>/dev/null

@@ -90,7 +90,7 @@ start_machines() {
     ip link set lo up
     ip link add switch up type bridge
     ip address add 192.0.2.254/24 dev switch
-    scripts/debian-images serve 5000 192.0.2.254 &>~/registry.log &
+    tests/trials/debian-images serve 5000 192.0.2.254 &>~/registry.log &
     "$BOSUN" keys new ~/keys >/dev/null
     "$BOSUN" invite node --keys ~/keys --address "$servers" --quiet >~/invitation
     for number in 1 2 3; do start_machine "$number"; done

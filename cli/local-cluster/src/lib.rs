@@ -1,14 +1,12 @@
 //! Starts a cluster of real processes on this machine: its ports, directories and logs, readiness, signals and clean-up.
 //!
-//! A [`Layout`] starts a [`Cluster`] for `bosun up --servers`, `bosun chaos`, tests and benchmarks. The [`lab`] is for tests and
-//! benchmarks of the network of pods, whose nodes need their own routes and container engines. Nothing here prints.
+//! A [`Layout`] starts a [`Cluster`] for `bosun up --servers`, `bosun chaos`, tests and benchmarks. Nothing here prints.
 #![expect(
     clippy::disallowed_methods,
     reason = "this crate is about real processes, files and sockets"
 )]
 
 mod cluster;
-pub mod lab;
 mod layout;
 mod machine;
 mod network;

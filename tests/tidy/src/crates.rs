@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The layers of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &str); 34] = [
+const ALLOWED: [(&str, &str); 35] = [
     ("proto", ""),
     ("proto/generator", ""),
     ("libraries/host", ""),
@@ -41,6 +41,7 @@ const ALLOWED: [(&str, &str); 34] = [
         "client csi host identity network proto runtime yaml",
     ),
     ("cli", BELOW_CLI),
+    ("tests/machines", ""),
     ("tests/support", ""),
     ("tests/tidy", ""),
     ("tests/api", BELOW_CLI),
@@ -55,9 +56,10 @@ const UNSAFE: &str = "node-agent/linux";
 /// The macro of libFuzzer exports functions, which counts as unsafe code.
 const FUZZ: &str = "tests/fuzz";
 /// Any crate may use these, but only for its tests.
-const FOR_TESTS: [&str; 4] = [
+const FOR_TESTS: [&str; 5] = [
     "bosun-host-testing",
     "bosun-images-testing",
+    "bosun-machines",
     "bosun-runtime-testing",
     "bosun-tests",
 ];

@@ -181,6 +181,7 @@ fn no_test_is_ignored_and_none_sleeps() {
             || file.path.starts_with("cli/tests/system/chaos/")
             // The pause between two polls.
             || file.path == "cli/tests/support/program.rs"
+            || file.path.starts_with("tests/machines/")
             || file.text.contains("start_paused")
             || file.text.contains("time::pause()");
         if !time_is_simulated {

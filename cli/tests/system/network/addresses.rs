@@ -1,6 +1,6 @@
 //! Pods that listen on one address only.
 
-use bosun_local_cluster::lab::web_server;
+use bosun_machines::web_server;
 
 use crate::network::{CONTAINERD, DOCKER, PROCESS, Team};
 

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use bosun_local_cluster::lab::Lab;
+use bosun_machines::Lab;
 use rustix::net::sockopt::set_socket_linger;
 
 use crate::network::{PROCESS, Team, lab};

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bosun_images_testing::{Registry, TestImage};
-use bosun_local_cluster::lab::{Lab, Machine, web_server};
+use bosun_machines::{Lab, Machine, web_server};
 use rustix::net::sockopt::set_socket_linger;
 
 use crate::network::{Team, addresses, lab, log_links, policies};

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use bosun_local_cluster::lab::{Lab, under_load, web_deployment, web_server};
+use bosun_machines::{Lab, under_load, web_deployment, web_server};
 
 use crate::network::lab;
 

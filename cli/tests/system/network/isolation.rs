@@ -1,7 +1,7 @@
 //! One team's Services and NetworkPolicies stop no others, whatever the kernel or nft makes of them.
 
 use bosun_chaos::Random;
-use bosun_local_cluster::lab::{Lab, web_deployment, web_server};
+use bosun_machines::{Lab, web_deployment, web_server};
 
 use crate::network::{CONTAINERD, Team, lab};
 

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use bosun_local_cluster::lab::{Lab, eventually, web_server};
+use bosun_machines::{Lab, eventually, web_server};
 
 use crate::needs;
 

@@ -3,7 +3,7 @@
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
-use bosun_local_cluster::lab::{eventually, get};
+use bosun_machines::{eventually, get};
 
 use crate::network::{CONTAINERD, DOCKER, PROCESS, Team};
 

@@ -3,7 +3,7 @@
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use bosun_local_cluster::lab::eventually;
+use bosun_machines::eventually;
 
 use crate::network::{CONTAINERD, DOCKER, PROCESS, Team};
 

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use bosun_local_cluster::lab::{Lab, eventually, under_load};
+use bosun_machines::{Lab, eventually, under_load};
 
 use super::{add_service, front, gateway};
 

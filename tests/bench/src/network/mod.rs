@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Error, Result, ensure};
-use bosun_local_cluster::lab::{Lab, web_deployment};
+use bosun_machines::{Lab, web_deployment};
 use serde_json::{Value, json};
 
 #[derive(clap::Args)]

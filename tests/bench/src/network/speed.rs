@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use bosun_local_cluster::lab::{Lab, eventually};
+use bosun_machines::{Lab, eventually};
 
 use super::{add_service, front, gateway};
 

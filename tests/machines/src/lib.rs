@@ -1,5 +1,9 @@
 //! A cluster whose machines are Linux namespaces, for tests and benchmarks of the network. Its LAN is 192.0.2.0/24, and leads
 //! nowhere else. The routes and rules of the real machine stay as they are.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "this crate is about real processes, files and sockets"
+)]
 
 mod load;
 mod machine;

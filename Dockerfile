@@ -1,5 +1,5 @@
 # The image of servers and nodes alike: the program, nft for Services, and busybox for the shell that pods expect. `docker compose up` builds it.
-# On a machine with Rust, scripts/image makes the same image without a registry.
+# On a machine with Rust, packaging/image makes the same image without a registry.
 
 # Debian with Rust and a C compiler.
 ARG BUILDER=rust:1.95-bookworm
@@ -12,7 +12,7 @@ WORKDIR /source
 FROM tools AS skeleton
 COPY . .
 # The crate that replaces a dependency of openraft keeps its code.
-RUN find . -type f ! -path '*/raft-*' ! -name 'Cargo.*' ! -path './.cargo/*' ! -name lib.rs ! -name main.rs ! -name system.rs ! -name build.rs -delete \
+RUN find . ! -type d ! -path '*/raft-*' ! -name 'Cargo.*' ! -path './.cargo/*' ! -name lib.rs ! -name main.rs ! -name system.rs ! -name build.rs -delete \
     && find . -type d -empty -delete \
     && find . -name '*.rs' ! -path '*/raft-*' -exec sh -c 'for file; do echo "#![allow(warnings)] fn main() { }" >"$file"; done' - {} +
 
@@ -26,7 +26,7 @@ COPY . .
 # Cargo takes files that are older than the build of the empty crates for unchanged.
 RUN find . -path ./target -prune -o -name '*.rs' ! -path '*/raft-*' -exec touch {} + \
     && cargo build --locked --profile "$PROFILE" -p bosun-cli --bin bosun \
-    && BOSUN=$(ls target/*/bosun) scripts/image --no-docker
+    && BOSUN=$(ls target/*/bosun) packaging/image --no-docker
 
 FROM scratch
 COPY --from=build /source/target/image/ /

@@ -12,7 +12,7 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
 }
 
-/// `VERSION+COMMIT` for the builds that others get: those of `scripts/package`, which sets the variable, and of
+/// `VERSION+COMMIT` for the builds that others get: those of `packaging/package`, which sets the variable, and of
 /// `cargo install --git`. In a working tree, each commit would compile this crate again, and there may be changes that no
 /// commit has. So it is only `VERSION` there.
 fn version() -> String {

@@ -37,7 +37,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # scripts/build-release builds the previous release from the history.
+          # tests/trials/build-release builds the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
       - run: .ci/install-rust

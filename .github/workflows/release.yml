@@ -20,11 +20,11 @@ jobs:
         with:
           persist-credentials: false
       - name: Refuse a tag that differs from the version
-        run: scripts/version "$GITHUB_REF_NAME"
+        run: packaging/version "$GITHUB_REF_NAME"
       - run: .ci/install-rust
       - run: sudo apt-get update -q && sudo apt-get install -q -y busybox-static nftables
-      - run: scripts/package tarball deb image
-      - run: scripts/package-trial image
+      - run: packaging/package tarball deb image
+      - run: tests/trials/package/run image
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}
@@ -52,9 +52,9 @@ jobs:
           pattern: packages-*
           merge-multiple: true
           path: target/package/
-      - run: scripts/package installer
+      - run: packaging/package installer
       - run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-      - run: scripts/push-image "$IMAGE"
+      - run: packaging/push-image "$IMAGE"
       # Last, so that the notes name only what exists. gh publishes the release after it has uploaded all files.
       - name: Publish the release
         run: |

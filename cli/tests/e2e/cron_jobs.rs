@@ -146,7 +146,7 @@ fn deleting_it_deletes_its_jobs() {
     cluster.wait("job/now", "delete");
 }
 
-/// `scripts/https-trial` runs these manifests with an authority. This cluster has no node, so nothing is pulled or ordered.
+/// `tests/trials/https/run` runs these manifests with an authority. This cluster has no node, so nothing is pulled or ordered.
 #[test]
 fn the_job_for_a_certificate_fits_the_pod_security_level_of_its_namespace() {
     let cluster = Cluster::of_server_alone();

@@ -1,4 +1,4 @@
-//! What `bosun volume backup` refuses and writes. `scripts/backups-trial` runs restic.
+//! What `bosun volume backup` refuses and writes. The tests in `cli/tests/system/volumes/` run restic.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! CSI volumes with the mock driver of `scripts/csi-trial`. The slow scenarios are release checks.
+//! CSI volumes with the mock driver of `tests/trials/csi/run`. The slow scenarios are release checks.
 
 use std::process::Command;
 
@@ -16,7 +16,7 @@ fn a_volume_of_a_driver_is_mounted_grows_and_moves() {
         Command::new(format!("{ROOT}/target/python/bin/python")).args(["-c", "import grpc_tools"]),
         "gRPC for Python: run `python3 -m venv target/python && target/python/bin/pip install -r examples/clients/requirements.txt`",
     );
-    let script = format!("{ROOT}/scripts/csi-trial");
+    let script = format!("{ROOT}/tests/trials/csi/run");
     let mut command = Command::new(&script);
     command
         .args(["false-success", "lifecycle"])

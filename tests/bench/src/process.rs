@@ -57,7 +57,7 @@ pub(crate) fn output_of(command: &mut Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// The program to measure: what `BOSUN` names, as for `scripts/image`, or the variable's older name `BOSUN_PROGRAM`. Without them, the build of
+/// The program to measure: what `BOSUN` names, as for `packaging/image`, or the variable's older name `BOSUN_PROGRAM`. Without them, the build of
 /// `bosun` beside this program, brought up to date first.
 pub(crate) fn program() -> anyhow::Result<PathBuf> {
     let names = ["BOSUN", "BOSUN_PROGRAM"];

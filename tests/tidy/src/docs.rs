@@ -5,7 +5,7 @@ use crate::repository::{TextFile, exists, files};
 use crate::sources::is_test_file;
 
 /// Folders that a path in a page may begin with, seen from the root.
-const TOP: [&str; 11] = [
+const TOP: [&str; 12] = [
     "cli/",
     "client/",
     "control-plane/",
@@ -13,6 +13,7 @@ const TOP: [&str; 11] = [
     "examples/",
     "libraries/",
     "node-agent/",
+    "packaging/",
     "proto/",
     "scripts/",
     "tests/",
@@ -63,7 +64,7 @@ fn docs_name_files_that_exist() {
     expect_none("A file that was moved or does not exist", &found);
 }
 
-/// True if a guide names the example, or its folder directly below examples/. `scripts/manual-trial` runs the guides.
+/// True if a guide names the example, or its folder directly below examples/. `tests/trials/manual/run` runs the guides.
 fn is_in_a_guide(example: &str, pages: &[TextFile]) -> bool {
     let name = example.split('/').take(2).collect::<Vec<_>>().join("/");
     pages

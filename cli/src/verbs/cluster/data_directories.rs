@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// Contains the directories of both services.
 pub(super) const PARENT_DIRECTORY: &str = "/var/lib/bosun";
-/// As in the units of scripts/systemd/.
+/// As in the units of packaging/systemd/.
 pub(super) const AGENT_DIRECTORY: &str = "/var/lib/bosun/agent";
 const SERVER_DIRECTORY: &str = "/var/lib/bosun/server";
 /// systemd moves the directory of a service with `DynamicUser=` here, and leaves a link. Either may have been removed without the other.

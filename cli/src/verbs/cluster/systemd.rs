@@ -15,11 +15,11 @@ pub(super) const AGENT_UNIT: &str = "bosun-agent";
 pub(super) const UNIT_FILES: [(&str, &str); 2] = [
     (
         "/usr/local/lib/systemd/system/bosun-server.service",
-        include_str!("../../../../scripts/systemd/bosun-server.service"),
+        include_str!("../../../../packaging/systemd/bosun-server.service"),
     ),
     (
         "/usr/local/lib/systemd/system/bosun-agent.service",
-        include_str!("../../../../scripts/systemd/bosun-agent.service"),
+        include_str!("../../../../packaging/systemd/bosun-agent.service"),
     ),
 ];
 /// The search path of services. That of `su` may lack the folders for administrators.

@@ -47,7 +47,7 @@ impl Compose {
         };
         std::fs::write(&compose.changes, format!("services:\n{}", changes.concat()))?;
         run(Command::new("docker").args(["image", "inspect", &image])).with_context(|| {
-            format!("this test needs Docker and the image {image}: build it with scripts/image")
+            format!("this test needs Docker and the image {image}: build it with packaging/image")
         })?;
         run(compose.command().args(["up", "-d", "--no-build"])).context("docker-compose up")?;
         Ok(compose)

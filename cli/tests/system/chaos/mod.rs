@@ -30,7 +30,7 @@ fn what_was_promised_holds_whatever_fails() {
     }
 }
 
-/// Needs an image that `scripts/image` has built from this checkout.
+/// Needs an image that `packaging/image` has built from this checkout.
 #[test]
 fn the_same_holds_in_containers() {
     let _running = RUNNING.lock();

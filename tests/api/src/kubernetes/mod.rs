@@ -1,5 +1,5 @@
 //! Kubernetes as the judge: sends Bosun the requests that a real API server has answered, and compares the answers.
-//! `scripts/kubernetes/record` makes the requests and records them anew.
+//! `tests/api/src/kubernetes/recorder/record` makes the requests and records them anew.
 #![expect(clippy::disallowed_methods, reason = "reads and writes real files")]
 
 mod differences;

@@ -1,5 +1,5 @@
 //! Kubernetes as the judge of the controllers: plays the scenarios that a real control plane has played, and compares the objects
-//! after each step. `scripts/kubernetes/scenarios.py` defines them, and `scripts/kubernetes/record scenarios` records them anew.
+//! after each step. `recorder/scenarios.py` defines them, and `tests/api/src/kubernetes/recorder/record scenarios` records them anew.
 
 mod intended;
 mod replay;

@@ -145,7 +145,7 @@ impl Replay {
             .collect()
     }
 
-    /// Runs the controllers and the agents until nothing changes. The agents do what `scripts/kubernetes/kubelet.py` does.
+    /// Runs the controllers and the agents until nothing changes. The agents do what `recorder/kubelet.py` does.
     fn run_pods(&mut self) {
         let fixture = &mut self.fixture;
         loop {

@@ -7,22 +7,11 @@ qemu=(qemu-system-x86_64 -accel tcg -m 1024 -nodefaults -display none -no-reboot
     -device 'nvme,serial=1,drive=disk')
 boot_options='console=ttyS0 quiet panic=1 mitigations=off root=/dev/nvme0n1 rootwait rw'
 
-fail() {
-    for log in *.log; do echo "== $log" && grep -av record- "$log" | tail -n 20; done >&2
-    timeout 10 bosun get nodes,pods,events >&2 || true
-    echo "failed: $*" >&2
-    exit 1
+on_failure() {
+    for log in *.log; do echo "== $log" && grep -av record- "$log" | tail -n 20; done
+    timeout 10 bosun get nodes,pods,events
 }
-
-# within SECONDS COMMAND...: whether the command succeeds in that time.
-within() {
-    local end=$((SECONDS + $1))
-    until "${@:2}" >/dev/null 2>&1; do
-        [ "$SECONDS" -lt "$end" ] || return 1
-        sleep 0.5
-    done
-}
-await() { within 180 "$@" || fail "in vain: $*"; }
+await() { until_true 180 "$*" "$@"; }
 
 create_network() {
     local name

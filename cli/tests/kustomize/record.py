@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Records what `kustomize build` makes of the cases of edges.yaml, endings.py and generate.py.
 
-cli/src/manifest/kustomization/recorded_tests.rs compares Bosun with the recording.
+cli/commands/src/manifest/kustomization/recorded_tests.rs compares Bosun with the recording.
 Needs kustomize on the PATH, and PyYAML. docs/use/kustomize.md has the commands.
 """
 
@@ -17,7 +17,7 @@ from endings import COMBINATIONS, RECORDED, endings
 from generate import generate
 
 HERE = Path(__file__).resolve().parent
-RECORDING = HERE.parent.parent / "cli/tests/kustomize_answers.jsonl"
+RECORDING = HERE.parent / "kustomize_answers.jsonl"
 SEEDS_RECORDED = 100
 
 

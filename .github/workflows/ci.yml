@@ -47,6 +47,9 @@ jobs:
           path: ~/.cache/bosun
           key: builds-${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'proto/released/*') }}
           restore-keys: builds-${{ matrix.part }}-
+      # Ubuntu 24.04 allows user namespaces only to programs with an AppArmor profile, and the test programs have none.
+      - name: Allow user namespaces
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       # As root, because tests create network namespaces, mounts and control groups.
       - name: Run the part
         run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.part }}

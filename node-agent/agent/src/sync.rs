@@ -1,5 +1,16 @@
-//! Compares the agent's pods with those that the control plane has assigned, as pure functions: which pods are new,
-//! changed, removed, or finished.
+//! Compares the agent's pods with those that the control plane has assigned, as pure functions. [`crate::pod`] decides what happens
+//! to the containers of a pod that has a record.
+//!
+//! | State | Kept in | Meaning | Next state |
+//! |---|---|---|---|
+//! | recovered | `recovered` | The previous agent left containers, and no server has named the pod yet | active if it is assigned, or removed and finished if its phase is final. If it is deleted or the initial pod list has no assignment for it, its containers are killed |
+//! | active | `records` | Assigned, and containers run or may start. A new pod begins here | stopped when its last container ends; removed if it is deleted, surplus or assigned in a final phase |
+//! | stopped | `records`, `stopped` | No container runs or will start, and the agent reports that | finished when a server acknowledges a final phase; removed if it is deleted or surplus |
+//! | removed | `records`, `is_removed` | The control plane no longer wants it. Its containers are being stopped, and nothing is reported | The record is dropped when the last container has ended |
+//! | finished | `finished` | The control plane has it in a final phase. The agent keeps its output for a time, and never starts it again | Forgotten if it is deleted or the initial pod list lacks it. If that list has it in an earlier phase, it gets a record that only reports its end again |
+//!
+//! Any pod that the initial pod list has in `finished_uids` becomes finished, and so does a new pod whose phase is final. A removed or
+//! recovered pod can be finished at the same time. Then its containers are stopped, but its output stays.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,38 +26,38 @@ use crate::pod::{Cause, ContainerRecord, Phase, PodRecord, forgotten_record, lif
 /// All pods of the agent.
 #[derive(Debug, Default)]
 pub struct Pods {
-    /// Pods that have not finished, or of which the control plane does not know yet that they have.
+    /// The active, stopped and removed pods.
     pub records: BTreeMap<Arc<str>, PodRecord>,
-    /// Pods that the control plane knows to be finished, and since when their output is kept; `None` once it was
-    /// removed. They are remembered so that a late message does not start one again.
+    /// The finished pods, and since when their output is kept; `None` once the output has expired. They are remembered so that a
+    /// late message does not start one again.
     finished: BTreeMap<Arc<str>, Option<WallTime>>,
-    /// The containers that the runtime had at the start, of pods that were not assigned again yet.
+    /// The containers of each recovered pod.
     recovered: BTreeMap<Arc<str>, Vec<(ContainerId, RunState)>>,
-    /// The assignments of a new session that have arrived so far.
-    arriving: Arriving,
-    /// All assignments have arrived at least once, so a pod without a record is not wanted.
-    knows_all: bool,
+    /// The parts of this session's initial pod list that have arrived so far.
+    initial_list: InitialList,
+    /// An initial pod list has been complete at least once, so a pod without a record is not wanted.
+    has_had_initial_list: bool,
 }
 
 #[derive(Debug, Default)]
-struct Arriving {
-    pods: BTreeSet<Arc<str>>,
+struct InitialList {
+    assigned: BTreeSet<Arc<str>>,
     finished: BTreeSet<Arc<str>>,
 }
 
-/// The changes of a message.
+/// What the agent has to do after a message.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Pods to advance.
     pub to_advance: BTreeSet<Arc<str>>,
-    /// Pods of which nothing runs. Remove everything that is left of them.
-    pub removed: Vec<Arc<str>>,
-    /// All assignments of a session have arrived. Remove everything of all pods but these.
-    pub all_known: Option<BTreeSet<Arc<str>>>,
-    /// Finished pods of which the runtime does not know that. Remove everything but their output.
-    pub finished: Vec<Arc<str>>,
-    /// Containers that kept running without an agent, and whose pods are finished or removed. Kill them before
-    /// anything is removed.
+    /// Deleted pods without a record. Remove everything that is left of them.
+    pub to_clean_up: Vec<Arc<str>>,
+    /// The initial pod list is complete. Remove everything of all pods but these.
+    pub to_keep: Option<BTreeSet<Arc<str>>>,
+    /// Recovered pods that have become finished. Remove everything but their output.
+    pub to_clean_up_but_output: Vec<Arc<str>>,
+    /// Containers that kept running without an agent, and whose pods are no longer wanted. Kill them before anything is
+    /// cleaned up.
     pub to_kill: Vec<ContainerId>,
 }
 
@@ -82,7 +93,7 @@ impl Pods {
         }
     }
 
-    /// Whether containers run on whose pods were not assigned again yet.
+    /// Whether any pod is still in the state recovered.
     pub fn has_recovered(&self) -> bool {
         !self.recovered.is_empty()
     }
@@ -105,7 +116,7 @@ impl Pods {
     pub fn observe_recovered(&mut self, event: &RuntimeEvent) -> Changes {
         let (id, found) = (event.id(), event.state());
         let mut changes = Changes::default();
-        if self.knows_all {
+        if self.has_had_initial_list {
             changes.to_kill.extend(found.is_alive().then(|| id.clone()));
             return changes;
         }
@@ -119,7 +130,7 @@ impl Pods {
         changes
     }
 
-    /// The paused pods, each with a version of the state that has it on this node. That is unknown for a pod that was not assigned again yet.
+    /// The paused pods, each with a version of the state that has it on this node. The version is unknown for a recovered pod.
     pub fn paused(&self) -> BTreeMap<String, u64> {
         let records = self.records.values().filter(|record| record.is_paused());
         let assigned =
@@ -137,11 +148,11 @@ impl Pods {
     }
 
     /// Kills paused pods that a server knows to be replaced. The next session says what else becomes of them.
-    pub fn replaced(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
+    pub fn kill_replaced(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
         let mut changes = Changes::default();
         for uid in uids.into_iter().map(Arc::<str>::from) {
             let recovered = self.recovered.get(&uid).cloned().unwrap_or_default();
-            changes.to_kill.extend(running(recovered));
+            changes.to_kill.extend(live_containers(recovered));
             if let Some(record) = self.records.get_mut(&uid) {
                 lifecycle::fence(record, now);
                 changes.to_advance.insert(uid);
@@ -150,33 +161,33 @@ impl Pods {
         changes
     }
 
-    /// A session has started. It sends all assignments again.
+    /// A session has started. It begins with a new initial pod list.
     pub fn session_opened(&mut self) {
-        self.arriving = Arriving::default();
+        self.initial_list = InitialList::default();
     }
 
-    /// Handles a part of all assignments. After the last part, other pods are removed, and every pod is advanced
+    /// Handles a part of the initial pod list. After the last part, surplus pods are removed, and every pod is advanced
     /// and reported again.
-    pub fn full_set(&mut self, part: FullSet, now: WallTime) -> Changes {
+    pub fn handle_initial_list(&mut self, part: FullSet, now: WallTime) -> Changes {
         let mut changes = Changes::default();
         for pod in part.pods {
             let uid = uid_of(&pod);
-            self.arriving.pods.insert(Arc::clone(&uid));
-            self.recall_end(&uid, &pod, now);
+            self.initial_list.assigned.insert(Arc::clone(&uid));
+            self.report_end_again(&uid, &pod, now);
             self.assign(uid, pod, now, &mut changes);
         }
-        self.arriving
+        self.initial_list
             .finished
             .extend(part.finished_uids.iter().map(|uid| Arc::from(uid.as_str())));
         if part.complete {
-            let arrived = std::mem::take(&mut self.arriving);
-            self.complete(arrived, now, &mut changes);
+            let list = std::mem::take(&mut self.initial_list);
+            self.complete_initial_list(list, now, &mut changes);
         }
         changes
     }
 
     /// Handles changes of assignments. Each of these pods is reported again, also if nothing has changed for the agent.
-    pub fn assignments(&mut self, assignments: Assignments, now: WallTime) -> Changes {
+    pub fn handle_assignments(&mut self, assignments: Assignments, now: WallTime) -> Changes {
         let mut changes = Changes::default();
         for pod in assignments.pods {
             self.assign(uid_of(&pod), pod, now, &mut changes);
@@ -193,8 +204,8 @@ impl Pods {
         changes
     }
 
-    /// Handles reported pods that the control plane does not know.
-    pub fn unknown(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
+    /// Removes pods that the agent has reported, but that the control plane does not know.
+    pub fn remove_unknown(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
         let mut changes = Changes::default();
         for uid in uids {
             self.remove(
@@ -235,43 +246,43 @@ impl Pods {
         waiting.map(|(uid, _)| Arc::clone(uid)).collect()
     }
 
-    /// The control plane knows that a pod has ended. Returns true if the agent now only needs its output. Pods that
-    /// are to be removed are handled by [`Self::drop_if_removed`].
-    pub fn end_acknowledged(&mut self, uid: &Arc<str>, now: WallTime) -> bool {
-        let has_ended = self
+    /// Makes a stopped pod finished, after a server has acknowledged its report. Returns false, and changes nothing, if the pod is in
+    /// another state or its phase is not final. [`Self::drop_if_removed`] handles removed pods.
+    pub fn finish_if_stopped(&mut self, uid: &Arc<str>, now: WallTime) -> bool {
+        let can_finish = self
             .records
             .get(uid)
             .is_some_and(|record| record.stopped && record.phase.is_final() && !is_removed(record));
-        if has_ended {
+        if can_finish {
             self.records.remove(uid);
             self.finished.insert(Arc::clone(uid), Some(now));
         }
-        has_ended
+        can_finish
     }
 
-    /// Returns the finished pods whose output is kept since before `time`, so that it can be removed.
-    pub fn outputs_to_remove(&mut self, time: WallTime) -> Vec<Arc<str>> {
+    /// Marks the output of the pods that became finished before `time` as expired. Returns these pods, so that the caller deletes it.
+    pub fn expire_outputs(&mut self, time: WallTime) -> Vec<Arc<str>> {
         let is_old = |since: &Option<WallTime>| since.is_some_and(|since| since < time);
         let old = self.finished.iter_mut().filter(|(_, since)| is_old(since));
-        let drop_it = |(uid, since): (&Arc<str>, &mut Option<WallTime>)| {
+        let expire = |(uid, since): (&Arc<str>, &mut Option<WallTime>)| {
             *since = None;
             Arc::clone(uid)
         };
-        old.map(drop_it).collect()
+        old.map(expire).collect()
     }
 
-    /// Whether [`Self::outputs_to_remove`] has returned this pod.
-    pub fn has_removed_output(&self, uid: &str) -> bool {
+    /// Whether [`Self::expire_outputs`] has returned this pod.
+    pub fn has_expired_output(&self, uid: &str) -> bool {
         self.finished.get(uid) == Some(&None)
     }
 
-    /// Forgets a removed pod once all its containers have ended.
+    /// Drops the record of a removed pod once all its containers have ended.
     pub fn drop_if_removed(&mut self, uid: &Arc<str>) -> ToCleanUp {
-        let has_ended = self
+        let can_drop = self
             .records
             .get(uid)
             .is_some_and(|record| record.stopped && is_removed(record));
-        if !has_ended {
+        if !can_drop {
             return ToCleanUp::Nothing;
         }
         self.records.remove(uid);
@@ -282,10 +293,10 @@ impl Pods {
         }
     }
 
-    /// Reports once more that a pod has ended if the control plane does not know it. It has forgotten that if it was restored from
-    /// an earlier backup, and would wait for ever. If the assignment is only a late one, the report changes nothing.
-    fn recall_end(&mut self, uid: &Arc<str>, pod: &Pod, now: WallTime) {
-        if !is_finished(pod) && !self.records.contains_key(uid) && self.finished.remove(uid).is_some() {
+    /// Gives a finished pod a record that reports its end again, if the assignment's phase is not final. The control plane may have been
+    /// restored from an earlier backup, and would then wait for ever. If the assignment is only a late one, the report changes nothing.
+    fn report_end_again(&mut self, uid: &Arc<str>, pod: &Pod, now: WallTime) {
+        if !has_final_phase(pod) && !self.records.contains_key(uid) && self.finished.remove(uid).is_some() {
             let record = forgotten_record(pod.clone(), now);
             self.records.insert(Arc::clone(uid), record);
         }
@@ -295,9 +306,9 @@ impl Pods {
         if self.finished.contains_key(&uid) {
             return;
         }
-        let finished = is_finished(&pod);
+        let is_final = has_final_phase(&pod);
         // The previous agent left containers of it. They have to be stopped, and the output kept.
-        if finished
+        if is_final
             && !self.records.contains_key(&uid)
             && let Some(found) = self.recovered.remove(&uid)
         {
@@ -305,16 +316,16 @@ impl Pods {
             self.records.insert(Arc::clone(&uid), record);
         }
         match self.records.get_mut(&uid) {
-            // This agent has reported that it finished, and the acknowledgement is on its way. Or the control plane
-            // has marked it as finished.
-            Some(record) if finished => {
+            // If the pod is stopped, the acknowledgement of its report is on the way. Otherwise the control plane has set the
+            // final phase by itself.
+            Some(record) if is_final => {
                 if !record.stopped {
                     lifecycle::remove_surplus(record, now);
                     self.finished.insert(Arc::clone(&uid), Some(now));
                 }
             }
             Some(record) => record.update(pod),
-            None if finished => {
+            None if is_final => {
                 self.finished.insert(uid, Some(now));
                 return;
             }
@@ -330,58 +341,57 @@ impl Pods {
     fn remove(&mut self, uid: &Arc<str>, stop: impl FnOnce(&mut PodRecord), changes: &mut Changes) {
         self.finished.remove(uid);
         let recovered = self.recovered.remove(uid).unwrap_or_default();
-        changes.to_kill.extend(running(recovered));
+        changes.to_kill.extend(live_containers(recovered));
         match self.records.get_mut(uid) {
             Some(record) => {
-                // If it has ended already, it is advanced again, so that it is forgotten.
+                // A stopped pod is advanced too, so that its record is dropped.
                 stop(record);
                 changes.to_advance.insert(Arc::clone(uid));
             }
-            None => changes.removed.push(Arc::clone(uid)),
+            None => changes.to_clean_up.push(Arc::clone(uid)),
         }
     }
 
-    fn complete(&mut self, arrived: Arriving, now: WallTime, changes: &mut Changes) {
+    fn complete_initial_list(&mut self, list: InitialList, now: WallTime, changes: &mut Changes) {
         for (uid, record) in &mut self.records {
-            if !arrived.pods.contains(uid) {
+            if !list.assigned.contains(uid) {
                 lifecycle::remove_surplus(record, now);
             }
             changes.to_advance.insert(Arc::clone(uid));
         }
         for (uid, found) in std::mem::take(&mut self.recovered) {
-            if arrived.finished.contains(&uid) {
-                // The previous agent was killed before it learned that the control plane knows that the pod is
-                // finished.
-                changes.finished.push(uid);
+            if list.finished.contains(&uid) {
+                // The previous agent was killed before the acknowledgement of the pod's end arrived.
+                changes.to_clean_up_but_output.push(uid);
             }
-            changes.to_kill.extend(running(found));
+            changes.to_kill.extend(live_containers(found));
         }
         self.finished
-            .retain(|uid, _| arrived.pods.contains(uid) || arrived.finished.contains(uid));
-        for uid in arrived.finished {
+            .retain(|uid, _| list.assigned.contains(uid) || list.finished.contains(uid));
+        for uid in list.finished {
             self.finished.entry(uid).or_insert(Some(now));
         }
-        let mut known = arrived.pods;
+        let mut known = list.assigned;
         known.extend(self.finished.keys().cloned());
         // Removed pods keep everything until their containers have ended.
         known.extend(self.records.keys().cloned());
-        changes.all_known = Some(known);
-        self.knows_all = true;
+        changes.to_keep = Some(known);
+        self.has_had_initial_list = true;
     }
 }
 
-/// Whether the control plane knows the pod to be finished.
-fn is_finished(pod: &Pod) -> bool {
+/// Whether the control plane has the pod in the phase Succeeded or Failed.
+fn has_final_phase(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().map(|status| status.phase.as_str());
     phase == Some(Phase::Succeeded.as_str()) || phase == Some(Phase::Failed.as_str())
 }
 
-/// Whether the control plane does not know the pod any more.
+/// Whether a pod is in the state removed: the control plane does not know it any more, or has set its final phase.
 pub(crate) fn is_removed(record: &PodRecord) -> bool {
     record.ending.is_some_and(|ending| ending.cause == Cause::Removed)
 }
 
-fn running(found: Vec<(ContainerId, RunState)>) -> impl Iterator<Item = ContainerId> {
+fn live_containers(found: Vec<(ContainerId, RunState)>) -> impl Iterator<Item = ContainerId> {
     found
         .into_iter()
         .filter(|(_, found)| found.is_alive())

@@ -73,20 +73,20 @@ fn assert_has_ended(pods: &mut Pods, uid: &str) {
 #[test]
 fn after_all_assignments_other_pods_are_removed() {
     let mut pods = Pods::default();
-    pods.full_set(full(&["a", "b", "c"], &[], true), at(0));
+    pods.handle_initial_list(full(&["a", "b", "c"], &[], true), at(0));
     for uid in ["a", "b", "c"] {
         run(&mut pods, uid);
     }
     pods.session_opened();
-    let first = pods.full_set(full(&["a"], &[], false), at(1));
-    assert_eq!((first.to_advance, first.all_known), (uids(&["a"]), None));
-    let last = pods.full_set(full(&["d"], &["c", "old"], true), at(1));
+    let first = pods.handle_initial_list(full(&["a"], &[], false), at(1));
+    assert_eq!((first.to_advance, first.to_keep), (uids(&["a"]), None));
+    let last = pods.handle_initial_list(full(&["d"], &["c", "old"], true), at(1));
     assert_eq!(
         last.to_advance,
         uids(&["a", "b", "c", "d"]),
         "everything is told again"
     );
-    assert_eq!(last.all_known, Some(uids(&["a", "b", "c", "d", "old"])));
+    assert_eq!(last.to_keep, Some(uids(&["a", "b", "c", "d", "old"])));
     let cause = |uid: &str| pods.records[uid].ending.map(|ending| ending.cause);
     assert_eq!((cause("a"), cause("d")), (None, None));
     assert_eq!(
@@ -103,9 +103,9 @@ fn after_all_assignments_other_pods_are_removed() {
 #[test]
 fn an_interrupted_full_set_is_forgotten() {
     let mut pods = Pods::default();
-    pods.full_set(full(&["a", "b"], &[], false), at(0));
+    pods.handle_initial_list(full(&["a", "b"], &[], false), at(0));
     pods.session_opened();
-    pods.full_set(full(&["a"], &[], true), at(0));
+    pods.handle_initial_list(full(&["a"], &[], true), at(0));
     assert_eq!(
         pods.records["b"].ending.map(|ending| ending.cause),
         Some(Cause::Removed)
@@ -115,24 +115,27 @@ fn an_interrupted_full_set_is_forgotten() {
 #[test]
 fn a_late_message_does_not_start_a_finished_pod_again() {
     let mut pods = Pods::default();
-    pods.assignments(added(&["a"], &[]), at(0));
+    pods.handle_assignments(added(&["a"], &[]), at(0));
     run(&mut pods, "a");
-    assert!(!pods.end_acknowledged(&"a".into(), at(0)), "it is not over");
+    assert!(!pods.finish_if_stopped(&"a".into(), at(0)), "it is not over");
     end(&mut pods, "a");
-    assert!(pods.end_acknowledged(&"a".into(), at(0)));
-    assert_eq!(pods.assignments(added(&["a"], &[]), at(2)), Changes::default());
+    assert!(pods.finish_if_stopped(&"a".into(), at(0)));
+    assert_eq!(
+        pods.handle_assignments(added(&["a"], &[]), at(2)),
+        Changes::default()
+    );
     // A full set that was created before the end was reported looks like that of a control plane that was restored from an earlier
     // backup. That would wait for the end.
-    let changes = pods.full_set(full(&["a"], &[], true), at(2));
+    let changes = pods.handle_initial_list(full(&["a"], &[], true), at(2));
     assert_eq!(
-        (changes.to_advance, changes.all_known),
+        (changes.to_advance, changes.to_keep),
         (uids(&["a"]), Some(uids(&["a"])))
     );
     assert_has_ended(&mut pods, "a");
-    assert!(pods.end_acknowledged(&"a".into(), at(2)));
+    assert!(pods.finish_if_stopped(&"a".into(), at(2)));
     assert!(pods.records.is_empty());
     assert_eq!(
-        pods.assignments(added(&[], &["a"]), at(3)).removed,
+        pods.handle_assignments(added(&[], &["a"]), at(3)).to_clean_up,
         [Arc::from("a")]
     );
 }
@@ -141,9 +144,9 @@ fn a_late_message_does_not_start_a_finished_pod_again() {
 #[test]
 fn a_pod_that_comes_again_unchanged_is_reported_again() {
     let mut pods = Pods::default();
-    pods.assignments(added(&["a"], &[]), at(0));
+    pods.handle_assignments(added(&["a"], &[]), at(0));
     run(&mut pods, "a");
-    let changes = pods.assignments(added(&["a"], &[]), at(1));
+    let changes = pods.handle_assignments(added(&["a"], &[]), at(1));
     assert_eq!(changes.to_advance, uids(&["a"]));
 }
 
@@ -151,25 +154,26 @@ fn a_pod_that_comes_again_unchanged_is_reported_again() {
 #[test]
 fn a_pod_that_is_removed_before_its_end_is_acknowledged_leaves_nothing() {
     let mut pods = Pods::default();
-    pods.assignments(added(&["a"], &[]), at(0));
+    pods.handle_assignments(added(&["a"], &[]), at(0));
     run(&mut pods, "a");
     end(&mut pods, "a");
-    pods.assignments(added(&[], &["a"]), at(2));
-    assert!(!pods.end_acknowledged(&"a".into(), at(2)));
+    pods.handle_assignments(added(&[], &["a"]), at(2));
+    assert!(!pods.finish_if_stopped(&"a".into(), at(2)));
     assert_eq!(pods.drop_if_removed(&"a".into()), ToCleanUp::Everything);
 }
 
 #[test]
 fn removed_and_unknown_pods_are_killed_at_once() {
     let mut pods = Pods::default();
-    pods.assignments(added(&["a", "b"], &[]), at(0));
+    pods.handle_assignments(added(&["a", "b"], &[]), at(0));
     run(&mut pods, "a");
     run(&mut pods, "b");
     assert_eq!(
-        pods.assignments(added(&[], &["a", "x"]), at(1)).removed,
+        pods.handle_assignments(added(&[], &["a", "x"]), at(1))
+            .to_clean_up,
         [Arc::from("x")]
     );
-    let changes = pods.unknown(vec!["b".to_owned()], at(1));
+    let changes = pods.remove_unknown(vec!["b".to_owned()], at(1));
     assert_eq!(changes.to_advance, uids(&["b"]));
     for uid in ["a", "b"] {
         assert_eq!(
@@ -191,7 +195,7 @@ fn recovered_containers_belong_to_the_pod_that_is_assigned_again() {
         finished: uids(&["f"]),
     };
     let mut pods = Pods::recovered(recovery, at(0));
-    pods.full_set(full(&["a", "f"], &[], true), at(2));
+    pods.handle_initial_list(full(&["a", "f"], &[], true), at(2));
     assert_has_ended(&mut pods, "a");
     assert_has_ended(&mut pods, "f");
 }
@@ -217,7 +221,7 @@ fn an_end_that_comes_before_the_pod_is_assigned_again_is_not_forgotten() {
     });
     // The runtime repeats some events, and some arrive late.
     pods.observe_recovered(&RuntimeEvent::Started { id, at: at(0) });
-    pods.full_set(full(&["a"], &[], true), at(2));
+    pods.handle_initial_list(full(&["a"], &[], true), at(2));
     assert_has_ended(&mut pods, "a");
 }
 
@@ -249,8 +253,8 @@ fn pods_that_finished_without_an_agent_are_cleaned_up() {
     let mut pods = Pods::recovered(recovery, at(0));
     let mut set = full(&[], &["acknowledged", "older"], true);
     set.pods.push(failed("lost"));
-    let changes = pods.full_set(set, at(1));
-    assert_eq!(changes.finished, [Arc::from("acknowledged")]);
+    let changes = pods.handle_initial_list(set, at(1));
+    assert_eq!(changes.to_clean_up_but_output, [Arc::from("acknowledged")]);
     assert_eq!(changes.to_kill, [found("acknowledged").0]);
     assert_eq!(changes.to_advance, uids(&["lost"]));
     end(&mut pods, "lost");
@@ -269,19 +273,25 @@ fn a_pod_marked_as_finished_is_stopped_and_keeps_its_output() {
         ..Assignments::default()
     };
     let mut pods = Pods::default();
-    pods.assignments(added(&["a", "b"], &[]), at(0));
+    pods.handle_assignments(added(&["a", "b"], &[]), at(0));
     run(&mut pods, "a");
     run(&mut pods, "b");
-    assert_eq!(pods.assignments(declared("a"), at(1)).to_advance, uids(&["a"]));
+    assert_eq!(
+        pods.handle_assignments(declared("a"), at(1)).to_advance,
+        uids(&["a"])
+    );
     end(&mut pods, "a");
     assert_eq!(pods.drop_if_removed(&"a".into()), ToCleanUp::AllButOutput);
     // Already finished. Its report is being sent and stays.
     end(&mut pods, "b");
-    pods.assignments(declared("b"), at(1));
+    pods.handle_assignments(declared("b"), at(1));
     assert_eq!(pods.drop_if_removed(&"b".into()), ToCleanUp::Nothing);
     // Unknown to this agent. It is not started.
-    assert_eq!(pods.assignments(declared("c"), at(1)), Changes::default());
-    assert_eq!(pods.assignments(added(&["c"], &[]), at(1)), Changes::default());
+    assert_eq!(pods.handle_assignments(declared("c"), at(1)), Changes::default());
+    assert_eq!(
+        pods.handle_assignments(added(&["c"], &[]), at(1)),
+        Changes::default()
+    );
 }
 
 /// The start of a container that the previous agent requested, and that was not in the inventory.
@@ -303,11 +313,11 @@ fn a_late_start_counts_before_and_after_the_pod_is_assigned_again() {
     };
     let mut pods = Pods::default();
     pods.observe_recovered(&late_start(0));
-    pods.full_set(full(&["a"], &[], true), at(1));
+    pods.handle_initial_list(full(&["a"], &[], true), at(1));
     assert_eq!(running_run(&pods), Some(0));
 
     let mut pods = Pods::default();
-    pods.full_set(full(&["a"], &[], true), at(0));
+    pods.handle_initial_list(full(&["a"], &[], true), at(0));
     for run in [0, 1] {
         let start = late_start(run);
         pods.records.get_mut("a").unwrap().observe(&start, at(1));
@@ -326,6 +336,9 @@ fn a_late_start_of_a_removed_pod_is_killed() {
     let (mut pods, start) = (Pods::default(), late_start(0));
     let killed = [start.id().clone()];
     assert_eq!(pods.observe_recovered(&start), Changes::default());
-    assert_eq!(pods.full_set(full(&[], &[], true), at(1)).to_kill, killed);
+    assert_eq!(
+        pods.handle_initial_list(full(&[], &[], true), at(1)).to_kill,
+        killed
+    );
     assert_eq!(pods.observe_recovered(&start).to_kill, killed);
 }

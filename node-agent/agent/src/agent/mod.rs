@@ -222,14 +222,14 @@ impl<R: Runtime> Agent<R> {
             Input::Server(message) => return self.handle_message(message, now),
             Input::Acknowledged(Acknowledged { stopped, unknown }) => {
                 for uid in &stopped {
-                    if self.pods.end_acknowledged(uid, now) {
+                    if self.pods.finish_if_stopped(uid, now) {
                         self.outbox.forget(uid);
                         self.image_marks.remove(uid);
                         self.requeue.set(uid, None);
                         self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid)));
                     }
                 }
-                self.pods.unknown(unknown, now)
+                self.pods.remove_unknown(unknown, now)
             }
             Input::Pressure(check) => return self.handle_pressure_check(check, now),
             Input::DiskCheck(check) => return self.handle_disk_check(check, now),
@@ -290,14 +290,14 @@ impl<R: Runtime> Agent<R> {
                     self.node.settings.session_complete();
                     self.network.session_complete();
                 }
-                self.pods.full_set(part, now)
+                self.pods.handle_initial_list(part, now)
             }
             ServerMessage::Assignments(assignments) => {
                 self.node.settings.forget_tokens(&assignments.removed_uids);
                 self.node.priority_without_class = assignments.priority_without_class;
-                self.pods.assignments(assignments, now)
+                self.pods.handle_assignments(assignments, now)
             }
-            ServerMessage::Replaced(uids) => self.pods.replaced(uids, now),
+            ServerMessage::Replaced(uids) => self.pods.kill_replaced(uids, now),
         };
         self.apply(changes)
     }
@@ -306,22 +306,22 @@ impl<R: Runtime> Agent<R> {
     fn apply(&mut self, changes: Changes) -> BTreeSet<Arc<str>> {
         let Changes {
             to_advance,
-            removed,
-            all_known,
-            finished,
+            to_clean_up,
+            to_keep,
+            to_clean_up_but_output,
             to_kill,
         } = changes;
         for id in to_kill {
             self.runtime.signal(&id, StopSignal::Kill);
             self.after_restore.dying.insert(id);
         }
-        for uid in finished {
+        for uid in to_clean_up_but_output {
             self.runtime.clean_up(Cleanup::AllButOutput(uid));
         }
-        for uid in removed {
+        for uid in to_clean_up {
             self.log_uploads.remove(&uid);
         }
-        if let Some(known) = all_known {
+        if let Some(known) = to_keep {
             self.image_marks.retain(|uid| self.pods.records.contains_key(uid));
             self.log_uploads.retain(known);
         }

@@ -41,7 +41,7 @@ impl<R: Runtime> Agent<R> {
     }
 
     fn free_disk(&mut self, now: WallTime) {
-        let finished = self.pods.outputs_to_remove(now);
+        let finished = self.pods.expire_outputs(now);
         for uid in &finished {
             // Even if no server has it yet: running pods need the space more.
             self.log_uploads.remove_now(uid);
@@ -65,7 +65,7 @@ impl<R: Runtime> Agent<R> {
             return;
         }
         self.old_outputs_removed_at = now;
-        for uid in self.pods.outputs_to_remove(now - OUTPUT_KEPT) {
+        for uid in self.pods.expire_outputs(now - OUTPUT_KEPT) {
             self.log_uploads.remove(&uid);
         }
     }

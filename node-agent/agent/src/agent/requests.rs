@@ -24,7 +24,7 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         let record = self.pods.records.get(open.pod_uid.as_str());
-        let request = if self.pods.has_removed_output(&open.pod_uid) {
+        let request = if self.pods.has_expired_output(&open.pod_uid) {
             Err(bosun_proto::output_gap::REMOVED.to_owned())
         } else {
             log_request(&open, record, now)

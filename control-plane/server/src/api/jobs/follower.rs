@@ -1,4 +1,14 @@
 //! Follows a Job and its pods in the state, has the output of the pods read, and makes the events for one client.
+//!
+//! | State of a pod | Kept in | Meaning | Next state |
+//! |---|---|---|---|
+//! | unscheduled | `tracked`, `unread` | It has no node, so it has no output yet | waiting when it gets a node, finishes or is deleted |
+//! | waiting | `tracked`, `unread`, `waiting` | Its output could be read, and it waits for a free reader | reading when [`WaitingPods`] says that it is next |
+//! | reading | `tracked`, `readers` | A [`PodOutput`] reads its output, and the follower sends that to the client | done when the reader returns |
+//! | done | `done` | The client has all its output, or was told of the gaps | None |
+//!
+//! A pod that the follower sees for the first time begins as unscheduled or waiting. It begins as done if it has finished or was deleted,
+//! and the client's cursor covers it. The Job's result is sent only when `tracked` is empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,13 +53,13 @@ pub(super) fn events(
         operations: operations.clone(),
         job: cursor.job(),
         cursor,
-        reached: created_at,
-        pods: BTreeMap::new(),
+        applied_version: created_at,
+        tracked: BTreeMap::new(),
         waiting: WaitingPods::default(),
         unread: BTreeSet::new(),
         done: BTreeSet::new(),
         readers: JoinSet::new(),
-        progress: None,
+        sent_progress: None,
         warnings,
         client: client.clone(),
     };
@@ -72,20 +82,20 @@ struct Follower {
     operations: Operations,
     job: Key,
     cursor: Cursor,
-    /// All changes up to this version are in `pods`.
-    reached: Option<u64>,
-    /// By uid: the pods whose output the client lacks.
-    pods: BTreeMap<String, watch::Sender<PodState>>,
-    /// Those of them that could be read but are not yet.
+    /// The follower has applied all changes of pods up to this version.
+    applied_version: Option<u64>,
+    /// By uid: the latest version of each pod that is not done. The pod's reader watches it.
+    tracked: BTreeMap<String, watch::Sender<PodState>>,
+    /// The waiting pods, in the order in which they get a reader.
     waiting: WaitingPods,
-    /// The waiting pods and those without a node, by their creation.
+    /// The creation time and uid of the unscheduled and the waiting pods. The cursor needs the oldest.
     unread: BTreeSet<(i64, String)>,
-    /// The uids of the pods whose output the client has. The cursor may be in doubt about them once they are deleted.
+    /// The uids of the pods that are done. The cursor may be in doubt about them once they are deleted.
     done: BTreeSet<String>,
-    /// Each returns the uid of its pod.
+    /// One task for each pod in the state reading. Each returns the uid of its pod.
     readers: JoinSet<String>,
-    /// What the client was told last.
-    progress: Option<JobProgress>,
+    /// The last progress that the client has got.
+    sent_progress: Option<JobProgress>,
     warnings: Vec<String>,
     client: mpsc::Sender<Result<JobEvent, Status>>,
 }
@@ -96,68 +106,68 @@ impl Follower {
         let (sender, mut pieces) = mpsc::channel(EVENTS_WAITING_MAX);
         loop {
             let snapshot = snapshots.borrow_and_update().clone();
-            self.catch_up(&snapshot).await?;
-            self.tell_progress(&snapshot).await;
+            self.apply_changes(&snapshot).await?;
+            self.send_progress(&snapshot).await;
             self.start_readers(&snapshot, &sender);
-            if self.pods.is_empty()
+            if self.tracked.is_empty()
                 && let Some(result) =
                     lookup::result(&self.operations, &snapshot, &self.job, self.cursor.job_uid()).await?
             {
-                self.tell(Event::Result(result)).await;
+                self.send(Event::Result(result)).await;
                 return Ok(());
             }
             let state_time = snapshot.time();
             drop(snapshot);
             tokio::select! {
-                Some(piece) = pieces.recv() => self.pass_on(piece).await,
+                Some(piece) = pieces.recv() => self.send_piece(piece).await,
                 Some(read) = self.readers.join_next() => {
                     // Its last pieces come first.
                     for _ in 0..pieces.len() {
                         if let Ok(piece) = pieces.try_recv() {
-                            self.pass_on(piece).await;
+                            self.send_piece(piece).await;
                         }
                     }
                     let uid = read.map_err(|error| Refusal::Unavailable(format!("the output cannot be read: {error}")))?;
-                    self.finish(&uid, state_time);
+                    self.mark_done(&uid, state_time);
                 }
                 changed = snapshots.changed() => changed.map_err(|_| Refusal::Unavailable("the server stops: ask another one".into()))?,
             }
         }
     }
 
-    /// Takes in the changes of pods. The history also has those that came and went since the last look.
-    async fn catch_up(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
-        let reached = self.reached.replace(snapshot.version());
-        let changes = reached.and_then(|reached| snapshot.history().since(reached).ok());
+    /// Applies the changes of pods. The history also has the pods that were created and deleted since the last call.
+    async fn apply_changes(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
+        let applied = self.applied_version.replace(snapshot.version());
+        let changes = applied.and_then(|version| snapshot.history().since(version).ok());
         let has_changes = changes.is_some();
         for change in changes.into_iter().flatten() {
             if let Some(pod) = Pod::from_object(change.object()) {
-                self.note(pod, change.new.is_none());
+                self.track_if_own(pod, change.new.is_none());
             }
         }
         if !has_changes {
-            self.list(snapshot).await?;
+            self.list_pods(snapshot).await?;
         }
         Ok(())
     }
 
     /// Finds all pods without the history: in the state and, for deleted ones, in the retained logs.
-    async fn list(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
+    async fn list_pods(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
         let known: Vec<Arc<Pod>> = self
-            .pods
+            .tracked
             .values()
             .map(|state| Arc::clone(&state.borrow().pod))
             .collect();
         for pod in &known {
             let stored = stored(snapshot, pod);
-            self.note(stored.unwrap_or(pod), stored.is_none());
+            self.track_if_own(stored.unwrap_or(pod), stored.is_none());
         }
         let uid = self.cursor.job_uid().to_owned();
         for pod in snapshot.controlled_by::<Pod>(&uid) {
-            self.note(pod, false);
+            self.track_if_own(pod, false);
         }
         for pod in recently_deleted(snapshot) {
-            self.note(pod, true);
+            self.track_if_own(pod, true);
         }
         let wanted = FindTailsRequest {
             namespace: self.job.namespace.to_string(),
@@ -176,7 +186,7 @@ impl Follower {
             let uid = &pod.metadata().uid;
             // A pod that was deleted before it finished may have had runs that its last status lacks.
             let is_finished = self
-                .pods
+                .tracked
                 .get(uid)
                 .map(|known| pod::is_finished(&known.borrow().pod));
             if is_finished == Some(true) || self.done.contains(uid) {
@@ -189,14 +199,14 @@ impl Follower {
             }
         }
         lacks_pods |= self.may_lack_pods(snapshot).await?;
-        let known = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
+        let known = self.tracked.values().map(|state| Arc::clone(&state.borrow().pod));
         if self.cursor.forget_others(known) || lacks_pods {
             let message = "the servers cannot deliver the output of all deleted pods";
             let gap = JobOutputGap {
                 source: None,
                 message: message.into(),
             };
-            self.tell(Event::Gap(gap)).await;
+            self.send(Event::Gap(gap)).await;
         }
         Ok(())
     }
@@ -207,7 +217,7 @@ impl Follower {
         let (ended, created) = lookup::ended_pods(&self.operations, snapshot, &self.job, uid).await?;
         let (done, done_before) = self.cursor.done();
         let to_read = self
-            .pods
+            .tracked
             .values()
             .filter(|state| state.borrow().is_final())
             .count();
@@ -216,17 +226,18 @@ impl Follower {
         Ok(ended > done.max(self.done.len()) + to_read && logs.may_have_dropped(since.into()).await)
     }
 
-    /// Takes in the state of any pod.
-    fn note(&mut self, pod: &Arc<Pod>, is_deleted: bool) {
+    /// Tracks a pod if it belongs to the Job or is tracked already.
+    fn track_if_own(&mut self, pod: &Arc<Pod>, is_deleted: bool) {
         let metadata = pod.metadata();
         // The client has sent the uid, and its rights were checked for the namespace.
         let is_own = metadata.namespace == *self.job.namespace
             && controller_of(metadata).is_some_and(|owner| owner.uid == self.cursor.job_uid());
-        if is_own || self.pods.contains_key(&metadata.uid) {
+        if is_own || self.tracked.contains_key(&metadata.uid) {
             self.track(Arc::clone(pod), is_deleted);
         }
     }
 
+    /// Stores the latest version of a pod. Gives a new pod its first state, and moves an unscheduled pod to waiting.
     fn track(&mut self, pod: Arc<Pod>, is_deleted: bool) {
         let uid = pod.metadata().uid.clone();
         let is_readable = |state: &PodState| state.is_final() || !pod::spec(&state.pod).node_name.is_empty();
@@ -235,14 +246,14 @@ impl Follower {
             is_deleted,
         };
         let is_readable_now = is_readable(&state);
-        let was_readable = match self.pods.get(&uid) {
+        let was_readable = match self.tracked.get(&uid) {
             Some(known) => is_readable(&known.send_replace(state)),
             None if state.is_final() && self.cursor.is_done(&pod) => {
                 self.done.insert(uid);
                 return;
             }
             None => {
-                self.pods.insert(uid.clone(), watch::Sender::new(state));
+                self.tracked.insert(uid.clone(), watch::Sender::new(state));
                 self.unread.insert((created(&pod), uid));
                 false
             }
@@ -256,13 +267,14 @@ impl Follower {
         }
     }
 
-    /// Reads as many pods at once as the Job runs, so that the attempts of a Job with one pod come one after the other.
+    /// Moves waiting pods to reading. Reads as many pods at once as the Job runs, so that the attempts of a Job with one pod come one
+    /// after the other.
     fn start_readers(&mut self, snapshot: &Snapshot, pieces: &mpsc::Sender<Piece>) {
         let job = lookup::stored(snapshot, &self.job, self.cursor.job_uid());
         let parallelism = job.and_then(|job| usize::try_from(job::spec(job).parallelism?).ok());
         while self.readers.len() < parallelism.unwrap_or(1).clamp(1, READERS_MAX)
             && let Some(uid) = self.waiting.pop()
-            && let Some(state) = self.pods.get(&uid)
+            && let Some(state) = self.tracked.get(&uid)
         {
             let pod = Arc::clone(&state.borrow().pod);
             self.unread.remove(&(created(&pod), uid.clone()));
@@ -277,8 +289,8 @@ impl Follower {
         }
     }
 
-    fn finish(&mut self, uid: &str, state_time: Time) {
-        let Some(state) = self.pods.remove(uid) else {
+    fn mark_done(&mut self, uid: &str, state_time: Time) {
+        let Some(state) = self.tracked.remove(uid) else {
             return;
         };
         self.done.insert(uid.to_owned());
@@ -287,7 +299,7 @@ impl Follower {
         self.cursor.finish(&state.borrow().pod, next, oldest);
     }
 
-    async fn tell_progress(&mut self, snapshot: &Snapshot) {
+    async fn send_progress(&mut self, snapshot: &Snapshot) {
         let mut progress = JobProgress {
             namespace: self.job.namespace.to_string(),
             name: self.job.name.to_string(),
@@ -308,22 +320,22 @@ impl Follower {
                     .or_else(|| Some(over_quota?.message.clone()))
                     .unwrap_or_default();
             }
-            None if self.progress.is_some() => return,
+            None if self.sent_progress.is_some() => return,
             None => {}
         }
-        if self.progress.as_ref() != Some(&progress) {
-            self.progress = Some(progress.clone());
+        if self.sent_progress.as_ref() != Some(&progress) {
+            self.sent_progress = Some(progress.clone());
             progress.warnings = std::mem::take(&mut self.warnings);
-            self.tell(Event::Progress(progress)).await;
+            self.send(Event::Progress(progress)).await;
         }
     }
 
-    async fn pass_on(&mut self, piece: Piece) {
+    async fn send_piece(&mut self, piece: Piece) {
         self.cursor.advance(&piece.pod, &piece.container, piece.position);
-        self.tell(piece.event).await;
+        self.send(piece.event).await;
     }
 
-    async fn tell(&self, event: Event) {
+    async fn send(&self, event: Event) {
         let event = JobEvent {
             cursor: self.cursor.text(),
             event: Some(event),

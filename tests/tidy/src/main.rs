@@ -5,6 +5,7 @@ mod crates;
 mod docs;
 mod layers;
 mod repository;
+mod scripts;
 mod sources;
 
 /// Fails with all findings at once, so that one run shows everything there is to mend.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # tests/trials/upgrade/run sets the variables.
-# The part of tests/trials/upgrade/run about claims. A bind mount stands in for NFS, so this shows the decisions and not what a kernel buffers:
-# tests/trials/nfs/run does that.
+# The part of tests/trials/upgrade/run about claims. A bind mount stands in for NFS, so this shows the decisions and not what a kernel
+# buffers: tests/trials/nfs/run does that.
 
 # Needs a mount namespace of its own.
 provide_export() {

@@ -69,6 +69,21 @@ fn no_word_means_two_kinds() {
     }
 }
 
+/// A released server claims to read its entry format, and would stop at a kind that was added to that format later.
+#[test]
+fn no_kind_joins_a_closed_entry_format() {
+    const CLOSED_FORMAT_MAX: u32 = 8;
+    const LAST_RELEASED_KIND: Kind = Kind::VolumeAttachment;
+    for kind in Kind::STORED {
+        let is_released = *kind as i32 <= LAST_RELEASED_KIND as i32;
+        assert_eq!(
+            kind.info().entry_format <= CLOSED_FORMAT_MAX,
+            is_released,
+            "{kind}"
+        );
+    }
+}
+
 #[test]
 fn kinds_keep_their_numbers() {
     assert!(Kind::ALL.is_sorted_by_key(|kind| *kind as i32));

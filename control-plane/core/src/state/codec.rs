@@ -15,6 +15,8 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// Each entry has the version by which it is applied: the newest that every server knew when the leader wrote it. So
 /// `apply` goes by the entry's format, never by this number, and keeps the rules of older formats.
 ///
+/// The formats up to 8 are closed, because releases apply them: 0.5.0 writes format 8. A new rule or kind needs format 9.
+///
 /// 2: requests of a pod as a whole count on its node.
 /// 3: CronJobs have `status.nextScheduleTime`, which older programs would drop.
 /// 4: finished pods leave their Job's active pods with the count. ServiceAccounts, Users, Credentials, Invitations, roles

@@ -1,12 +1,17 @@
 //! What released versions have stored opens whole. Each folder of `cli/tests/released/` was written by the program of that commit: a
-//! server's data directory, and the objects that it listed, one list a line. The key of the backup protects nothing else.
+//! server's data directory, and the objects that it listed, one list a line. Its keys and tokens protect nothing else.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::ops::RangeInclusive;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::support::released::{RELEASED, open};
+use crate::manifests::pod;
+use crate::program::{spin, text};
+use crate::support::released::{RELEASED, open, unpack};
 
 /// Controllers rightly change the status and version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {
@@ -58,7 +63,7 @@ fn assert_contains(opened: &Value, stored: &Value, path: &str) {
 
 #[test]
 fn the_data_directories_of_all_releases_open() {
-    for release in ["6b23446", "5a823d95", "d392794e", "18576c7f"] {
+    for release in ["6b23446", "5a823d95", "d392794e", "18576c7f", "1460f9f1"] {
         let cluster = open(release);
         assert_has_objects_of(&cluster, release);
         let output = cluster.ok("logs job/broken -n shop");
@@ -91,10 +96,17 @@ fn the_runs_that_18576c7f_has_recorded_stay_readable() {
     assert_has_runs("18576c7f", 1_798_871_241..=1_798_871_256);
 }
 
-fn assert_backup_is_restored(release: &str) {
+#[test]
+fn the_runs_that_1460f9f1_has_recorded_stay_readable() {
+    assert_has_runs("1460f9f1", 1_799_067_789..=1_799_067_809);
+}
+
+fn assert_backup_is_restored(release: &str) -> Cluster {
     // Relative, because the path of the checkout may have a space.
     let options = format!("--restore cli/tests/released/{release}/backup --lease 1s --lost-after 3s");
-    assert_has_objects_of(&Cluster::of_server_with(&options), release);
+    let cluster = Cluster::of_server_with(&options);
+    assert_has_objects_of(&cluster, release);
+    cluster
 }
 
 #[test]
@@ -110,6 +122,104 @@ fn a_backup_of_d392794e_is_restored() {
 #[test]
 fn a_backup_of_18576c7f_is_restored() {
     assert_backup_is_restored("18576c7f");
+}
+
+#[test]
+fn a_backup_of_1460f9f1_is_restored_and_its_token_stays_valid() {
+    assert_accepts_token_of_1460f9f1(&assert_backup_is_restored("1460f9f1"));
+}
+
+#[test]
+fn the_token_secret_of_1460f9f1_stays_valid() {
+    assert_accepts_token_of_1460f9f1(&open("1460f9f1"));
+}
+
+/// The file has the token of the Secret `robot-token`, as a program outside the cluster would keep it.
+fn assert_accepts_token_of_1460f9f1(cluster: &Cluster) {
+    let token = std::fs::read_to_string(format!("{RELEASED}/1460f9f1/robot-token")).expect("the token");
+    let mut connection = TcpStream::connect(cluster.address()).expect("the server listens");
+    let request = format!(
+        "GET /api/v1/secrets HTTP/1.0\r\nHost: {}\r\nAuthorization: Bearer {token}\r\n\r\n",
+        cluster.address()
+    );
+    connection
+        .write_all(request.as_bytes())
+        .expect("the server reads");
+    let mut answer = String::new();
+    connection.read_to_string(&mut answer).expect("an answer");
+    // The account has no role, so the server refuses the request, and names the user that it has authenticated.
+    assert!(answer.contains("system:serviceaccount:default:robot"), "{answer}");
+}
+
+/// `volumes.tar.gz` has the directories of the release's node. Here they are in another place than its PersistentVolumes say.
+#[test]
+fn the_clone_of_1460f9f1_keeps_its_file_and_the_ephemeral_volume_ends_with_its_pod() {
+    let cluster = open("1460f9f1");
+    unpack(&cluster, "1460f9f1/volumes.tar.gz");
+    let volume_of = |claim: &str| {
+        let claim = cluster.get(&format!("pvc/{claim}"));
+        claim["spec"]["volumeName"]
+            .as_str()
+            .expect("it is bound")
+            .to_owned()
+    };
+    let directory_of = |claim: &str| {
+        cluster
+            .place
+            .path("agent/persistent-volumes")
+            .join(volume_of(claim))
+    };
+    let clone = directory_of("copy").join("files");
+    let ephemeral = directory_of("look-25n2k-own");
+    assert!(ephemeral.exists());
+    // An agent that copied the source again would lose the file.
+    std::fs::remove_file(directory_of("data-ledger-0").join("files/starts")).unwrap();
+
+    // The pods of the release must not run on this machine.
+    cluster.ok("cordon node-1");
+    cluster.ok("delete daemonset/disks");
+    for namespace in ["default", "shop"] {
+        cluster.ok(&format!("delete pods --all --force -n {namespace}"));
+    }
+    let data = text(&cluster.place.path("agent"));
+    let agent = cluster.begin(&format!(
+        "agent --network relay --runtime process --node-name node-1 --data-dir {data}"
+    ));
+
+    // The pod does not mount the volume, because that needs more than a stock Linux. It still waits until the agent has found it.
+    let mut reader = pod("reader", &format!("ls '{}'", text(&clone)));
+    reader["spec"]["nodeName"] = json!("node-1");
+    reader["spec"]["volumes"] = json!([{"name": "copy", "persistentVolumeClaim": {"claimName": "copy"}}]);
+    cluster.apply(reader);
+    cluster.wait_field("pod/reader", ".status.phase", "Succeeded");
+    assert_eq!(cluster.ok("logs reader"), "starts\n");
+    cluster.wait_field(
+        &format!("pv/{}", volume_of("copy")),
+        ".spec.local.path",
+        &text(&clone),
+    );
+
+    cluster.wait("pvc/look-25n2k-own", "delete");
+    spin("the ephemeral volume is deleted", || !ephemeral.exists());
+    agent.signal(Signal::TERM);
+    agent.end().succeeded();
+}
+
+/// A volume of an earlier release would get the policy Retain. No driver runs, so nothing deletes the volume.
+#[test]
+fn the_csi_volume_of_1460f9f1_is_bound_and_keeps_the_policy_delete() {
+    let cluster = open("1460f9f1");
+    cluster.apply(json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "berth"},
+        "spec": {"storageClassName": "harbour", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    }));
+    cluster.wait_field("pvc/berth", ".spec.volumeName", "quay");
+    cluster.ok("delete pvc/berth");
+    cluster.wait_field("pv/quay", ".status.phase", "Released");
+    assert_eq!(
+        cluster.get("pv/quay")["spec"]["persistentVolumeReclaimPolicy"],
+        "Delete"
+    );
 }
 
 #[test]

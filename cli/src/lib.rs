@@ -1,48 +1,23 @@
 //! The program `bosun`: server, agent, embedded cluster and the client verbs.
 //!
-//! This crate is the edge: it reads the command line and the environment, builds the real [`bosun_host::Host`], and is the
-//! only one that prints. What it starts (server, agent) and what it asks (client) are the libraries below it.
+//! This crate only wires things together: it reads the command line and the environment, builds the real
+//! [`bosun_host::Host`], and calls a command of `bosun-commands` or `bosun-daemons`. Only these three crates print.
 //!
 //! It is a library beside a `main.rs` of a few lines, because cargo compiles a library while those below it are still being
 //! compiled. A program has to wait for them.
 
-#![cfg_attr(
-    not(feature = "daemons"),
-    expect(
-        dead_code,
-        reason = "shared modules have parts that only the omitted commands use; the full build finds dead code"
-    )
-)]
-
-mod any_kind;
-mod command_context;
+#[cfg(not(feature = "daemons"))]
+mod client_only;
 mod command_line;
-mod contexts;
-#[cfg(feature = "daemons")]
 mod daemons;
-mod duration;
-mod environment;
-mod failure;
-mod host_names;
-mod manifest;
-mod options;
-mod output;
-mod person_roles;
-mod pod_stream;
-mod raw_terminal;
-mod signals;
-mod spelling;
-mod target;
-mod three_way_merge;
 mod tracing_setup;
-mod verbs;
-mod version;
 
-use crate::command_context::CommandContext;
 use crate::command_line::Verb;
-use crate::environment::Environment;
-use crate::output::terminal::Terminal;
 use anyhow::{Context as _, Result};
+use bosun_commands::command_context::CommandContext;
+use bosun_commands::environment::Environment;
+use bosun_commands::output::terminal::Terminal;
+use bosun_commands::{failure, verbs};
 use bosun_host::Host;
 use std::process::ExitCode;
 
@@ -55,7 +30,7 @@ pub fn main() -> ExitCode {
     // this process and would keep that lock. Close-on-exec is set here, before the first child, so that no child inherits anything.
     close_fds::set_fds_cloexec(FIRST_OTHER_DESCRIPTOR, &[]);
     #[cfg(feature = "daemons")]
-    if let Some(code) = bosun_runtime::run_subprogram() {
+    if let Some(code) = bosun_daemons::run_subprogram() {
         return code;
     }
     let args = command_line::read();
@@ -73,7 +48,7 @@ pub fn main() -> ExitCode {
     let failure_code = args.verb.failure_code();
     match run(context, args.verb) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => failure::report(&error, terminal, failure_code),
+        Err(error) => failure::report(&error, terminal, failure_code, daemons::is_complete),
     }
 }
 
@@ -81,9 +56,9 @@ fn run(mut context: CommandContext, verb: Verb) -> Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     #[cfg(feature = "daemons")]
     if let Verb::Supervisor(args) = &verb {
-        verbs::supervisor::prepare(args)?;
+        daemons::supervisor::prepare(args)?;
         // There is one on every machine beside the agent, and its work is small.
-        runtime.worker_threads(verbs::supervisor::THREADS);
+        runtime.worker_threads(daemons::supervisor::THREADS);
     }
     let runtime = runtime
         .enable_all()
@@ -101,9 +76,9 @@ fn run(mut context: CommandContext, verb: Verb) -> Result<()> {
 
 async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
     match verb {
-        Verb::Run(args) => verbs::run::run(context, args).await,
-        Verb::Up(args) => verbs::up::run(context, args).await,
-        Verb::Chaos(args) => verbs::chaos::run(context, args).await,
+        Verb::Run(args) => daemons::run::run(context, args).await,
+        Verb::Up(args) => daemons::up::run(context, args).await,
+        Verb::Chaos(args) => daemons::chaos::run(context, args).await,
         Verb::Apply(args) => verbs::apply::run(context, args).await,
         Verb::Create(args) => verbs::create::run(context, args).await,
         Verb::Diff(args) => verbs::diff::run(context, args).await,
@@ -134,26 +109,26 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Suspend(args) => verbs::suspend::run_suspend(context, args).await,
         Verb::Resume(args) => verbs::suspend::run_resume(context, args).await,
         Verb::DeclareOff(args) => verbs::declare_off::run(context, args).await,
-        Verb::Network(args) => verbs::network::run(context, args).await,
+        Verb::Network(args) => daemons::network::run(context, args).await,
         Verb::Cordon(args) => verbs::cordon::run_cordon(context, args).await,
         Verb::Uncordon(args) => verbs::cordon::run_uncordon(context, args).await,
         Verb::Drain(args) => verbs::drain::run(context, args).await,
         Verb::Wait(args) => verbs::wait::run(context, args).await,
-        Verb::Cluster(args) => verbs::cluster::run(context, args).await,
-        Verb::Server(args) => verbs::server::run(context, args).await,
+        Verb::Cluster(args) => daemons::cluster::run(context, args).await,
+        Verb::Server(args) => daemons::server::run(context, args).await,
         Verb::Servers(args) => verbs::servers::run(context, args).await,
-        Verb::Agent(args) => verbs::agent::run(context, args).await,
-        Verb::Supervisor(args) => verbs::supervisor::run(context, args).await,
+        Verb::Agent(args) => daemons::agent::run(context, args).await,
+        Verb::Supervisor(args) => daemons::supervisor::run(context, args).await,
         Verb::Gateway(args) => verbs::gateway::run(&context.host, args).await,
         Verb::Config(args) => verbs::config::run(context, args).await,
         Verb::Explain(args) => verbs::explain::run(context, &args).await,
-        Verb::Completion(args) => verbs::completion::run(&args, command_line::command()),
-        Verb::Manual => verbs::manual::run(command_line::command()),
+        Verb::Completion(args) => command_line::completion::run(&args, command_line::command()),
+        Verb::Manual => command_line::manual::run(command_line::command()),
         Verb::Invite(args) => verbs::invite::run(context, args).await,
         Verb::Login(args) => verbs::login::run(context, args).await,
         Verb::Logout(args) => verbs::logout::run(context, args).await,
         Verb::Keys(args) => verbs::keys::run(context, &args).await,
-        Verb::Backup(args) => verbs::backup::run(context, args).await,
+        Verb::Backup(args) => daemons::backup::run(context, args).await,
         Verb::Kubeconfig(args) => verbs::kubeconfig::run(context, &args).await,
         Verb::Ui(args) => verbs::ui::run(context, args).await,
         Verb::Version(args) => verbs::version::run(context, args).await,

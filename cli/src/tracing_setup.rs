@@ -1,8 +1,8 @@
 //! Owns what is logged to standard error: how much, and in which form.
 
 use crate::command_line::{Args, Verb};
-use crate::environment::Environment;
-use crate::output::terminal::Terminal;
+use bosun_commands::environment::Environment;
+use bosun_commands::output::terminal::Terminal;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -15,6 +15,13 @@ const PARTS: [(&str, &str, &str); 3] = [
     ("bosun_control_plane", "::raft", "bosun_raft"),
     ("bosun_node_agent", "::runtime", "bosun_runtime"),
     ("bosun_node_agent", "::linux", "bosun_runtime::linux"),
+];
+
+/// Users' directives name the code of all commands `bosun_cli`: the beginning of such a target, and of the real one.
+const ALIASES: [(&str, &str); 3] = [
+    ("bosun_cli", "bosun_commands"),
+    ("bosun_cli", "bosun_daemons"),
+    ("bosun_cli::daemons", "bosun_daemons::setup"),
 ];
 
 /// Installs the log for this process. BOSUN_LOG decides, then RUST_LOG, then -v, then the verb.
@@ -57,7 +64,9 @@ fn filter_of(directives: &str) -> Result<Targets, ParseError> {
     // These come first, so that a directive which names such a crate overrides them.
     let implied = directives.iter().flat_map(|directive| {
         let for_part = move |(whole, module, part)| for_part(directive, whole, module, part);
-        PARTS.into_iter().filter_map(for_part)
+        let for_alias = |(alias, real)| Some(format!("{real}{}", directive.strip_prefix(alias)?));
+        let aliases = ALIASES.into_iter().filter_map(for_alias);
+        PARTS.into_iter().filter_map(for_part).chain(aliases)
     });
     let mut all: Vec<String> = implied.collect();
     all.extend(directives.into_iter().map(str::to_owned));
@@ -128,6 +137,27 @@ mod tests {
                 filter.would_enable("bosun_raft::storage::log", &Level::DEBUG),
                 "{directives}"
             );
+        }
+    }
+
+    #[test]
+    fn directives_for_the_command_line_cover_all_commands() {
+        const TARGETS: [&str; 3] = [
+            "bosun_commands::verbs::login",
+            "bosun_daemons::verbs::agent",
+            "bosun_daemons::setup::traces",
+        ];
+        for (directives, expected) in [
+            ("bosun=debug", [true, true, true]),
+            ("bosun_cli=debug", [true, true, true]),
+            ("debug,bosun_cli=warn", [false, false, false]),
+            ("bosun_cli::verbs=debug", [true, true, false]),
+            ("bosun_cli::daemons=debug,bosun_cli=warn", [false, false, true]),
+            ("bosun_client=debug", [false, false, false]),
+        ] {
+            let filter = filter_of(directives).expect("it is well formed");
+            let are_logged = TARGETS.map(|target| filter.would_enable(target, &Level::DEBUG));
+            assert_eq!(are_logged, expected, "{directives}");
         }
     }
 

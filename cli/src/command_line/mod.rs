@@ -1,11 +1,14 @@
 //! Owns the command line: the list of verbs, their help, and hints for users of kubectl. Each verb's own arguments are declared beside the verb.
 
+pub(crate) mod completion;
 mod help;
 mod kubectl_hints;
+pub(crate) mod manual;
 
-use crate::options::{ClusterUse, Global};
-use crate::verbs;
-use crate::version::VERSION;
+use crate::daemons;
+use bosun_commands::options::{ClusterUse, Global};
+use bosun_commands::verbs;
+use bosun_commands::version::VERSION;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Runs containers and jobs on many machines, in the language of Kubernetes manifests.
@@ -45,11 +48,11 @@ pub(crate) fn read() -> Args {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Run manifests or a command to their end
-    Run(verbs::run::Args),
+    Run(daemons::run::Args),
     /// Run a cluster on this machine
-    Up(verbs::up::Args),
+    Up(daemons::up::Args),
     /// Find out whether manifests survive failures
-    Chaos(verbs::chaos::Args),
+    Chaos(daemons::chaos::Args),
     /// Create or change objects so that they match manifests
     Apply(verbs::apply::Args),
     /// Create objects from manifests, or a Job or CronJob
@@ -117,15 +120,15 @@ pub(crate) enum Verb {
     /// Say that silent nodes are off, to replace their pods
     DeclareOff(verbs::declare_off::Args),
     /// Check the network between nodes, or remove it from one
-    Network(verbs::network::Args),
+    Network(daemons::network::Args),
     /// Wait until objects are in a certain state
     Wait(verbs::wait::Args),
     /// Open the web page, or make a link to it for a phone
     Ui(verbs::ui::Args),
     /// Set up this machine for a cluster, under systemd
-    Cluster(verbs::cluster::Args),
+    Cluster(daemons::cluster::Args),
     /// Run a server of the control plane
-    Server(verbs::server::Args),
+    Server(daemons::server::Args),
     /// List or remove servers, transfer leadership, or recover
     Servers(verbs::servers::Args),
     /// Let a person or new nodes into the cluster
@@ -137,12 +140,12 @@ pub(crate) enum Verb {
     /// Create a cluster's keyring, or rotate its data key
     Keys(verbs::keys::Args),
     /// Save all that is needed to restore a lost cluster
-    Backup(verbs::backup::Args),
+    Backup(daemons::backup::Args),
     /// Run a node's agent
-    Agent(verbs::agent::Args),
+    Agent(daemons::agent::Args),
     /// Keep the containers of an agent; agents start this by themselves
     #[command(hide = true)]
-    Supervisor(verbs::supervisor::Args),
+    Supervisor(daemons::supervisor::Args),
     /// Forward connections to a living server; docker-compose.yml starts this
     #[command(hide = true)]
     Gateway(verbs::gateway::Args),
@@ -153,7 +156,7 @@ pub(crate) enum Verb {
     /// Explain kinds and their fields
     Explain(verbs::explain::Args),
     /// Print a completion script for a shell
-    Completion(verbs::completion::Args),
+    Completion(completion::Args),
     /// Print the manual page, in the format of man
     #[command(hide = true)]
     Manual,
@@ -167,7 +170,7 @@ impl Verb {
         if matches!(self, Self::Diff(_)) {
             verbs::diff::FAILURE
         } else if matches!(self, Self::Chaos(_)) {
-            verbs::chaos::FAILURE
+            daemons::chaos::FAILURE
         } else {
             1
         }
@@ -412,7 +415,12 @@ mod tests {
             ("get pods", ClusterUse::Read),
             ("delete pod x", ClusterUse::Changed),
             ("diff -f x", ClusterUse::Changed),
+            ("create -f secret.yaml", ClusterUse::Changed),
             ("exec x -- true", ClusterUse::Streamed),
+            ("attach -i db", ClusterUse::Streamed),
+            ("port-forward db 5432", ClusterUse::Streamed),
+            ("network check", ClusterUse::Read),
+            ("network remove", ClusterUse::Unused),
             ("servers", ClusterUse::Read),
             ("servers remove server-2", ClusterUse::Changed),
             ("invite node", ClusterUse::Changed),

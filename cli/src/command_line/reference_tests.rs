@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use bosun_tests::generated_page;
 
-use crate::verbs::manual::commands_below;
+use super::manual::commands_below;
 
 const HEAD: &str = "# Commands
 

@@ -1,5 +1,6 @@
 //! The verbs and their output, as people and scripts use them.
 
+use bosun_commands::version::VERSION;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -262,11 +263,8 @@ fn completion_and_version_need_no_server() {
     let explained = place.bosun("explain job.spec.completions").succeeded();
     assert!(explained.contains("completions <integer>"), "{explained}");
     let version = place.bosun("version --client").succeeded();
-    assert_eq!(version, concat!("Client: ", env!("BOSUN_VERSION"), "\n"));
-    assert_eq!(
-        place.bosun("--version").succeeded(),
-        concat!("bosun ", env!("BOSUN_VERSION"), "\n")
-    );
+    assert_eq!(version, format!("Client: {VERSION}\n"));
+    assert_eq!(place.bosun("--version").succeeded(), format!("bosun {VERSION}\n"));
     assert!(
         place
             .bosun("--help")

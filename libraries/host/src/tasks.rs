@@ -7,7 +7,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 /// Starts a task, as `tokio::spawn` does.
 ///
 /// For each type of future, about 300 functions of tokio are compiled again. Boxing gives all futures with the same
-/// output one type, which halves the code to compile in `bosun-cli`.
+/// output one type, which halves the code to compile in the crates of `cli/`.
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     let task: BoxFuture<'static, T> = task.boxed();
     tokio::spawn(task)

@@ -4,37 +4,8 @@
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
+use bosun_commands::manifest;
 use libfuzzer_sys::fuzz_target;
-
-#[allow(dead_code, unused_imports, reason = "the command line uses more of it")]
-#[path = "../../../cli/src/manifest/mod.rs"]
-mod manifest;
-#[path = "../../../cli/src/spelling.rs"]
-mod spelling;
-
-#[allow(dead_code, reason = "the command line uses more of it")]
-#[path = "../../../cli/src/output"]
-mod output {
-    pub(crate) mod names;
-    pub(crate) mod terminal;
-}
-
-/// In place of the command line's own, which knows servers and agents.
-mod failure {
-    #[derive(Debug, thiserror::Error)]
-    #[error("{0}")]
-    pub(crate) struct UsageError(String);
-
-    impl UsageError {
-        pub(crate) fn new(message: impl Into<String>) -> Self {
-            Self(message.into())
-        }
-    }
-
-    pub(crate) fn render(error: &anyhow::Error) -> String {
-        format!("{error:#}")
-    }
-}
 
 /// Each process has a file of its own, in memory where there is such a place.
 static FILE: LazyLock<PathBuf> = LazyLock::new(|| {

@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The layers of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &str); 35] = [
+const ALLOWED: [(&str, &str); 37] = [
     ("proto", ""),
     ("proto/generator", ""),
     ("libraries/host", ""),
@@ -14,6 +14,12 @@ const ALLOWED: [(&str, &str); 35] = [
     ("libraries/identity", "host"),
     ("cli/local-cluster", "client host identity proto"),
     ("cli/chaos", "client core host local-cluster proto"),
+    // No daemon and no controller, so that a change of theirs does not compile these commands again.
+    ("cli/commands", "client core host identity proto scheduler yaml"),
+    (
+        "cli/daemons",
+        "chaos client commands control-plane controllers core host identity local-cluster network node-agent proto runtime",
+    ),
     ("client", "host identity proto yaml"),
     ("control-plane/core", "proto"),
     ("control-plane/core/scheduler", "core proto"),
@@ -40,18 +46,21 @@ const ALLOWED: [(&str, &str); 35] = [
         "node-agent/agent",
         "client csi host identity network proto runtime yaml",
     ),
-    ("cli", BELOW_CLI),
+    (
+        "cli",
+        "chaos client commands daemons host identity local-cluster proto yaml",
+    ),
     ("tests/machines", ""),
     ("tests/support", ""),
     ("tests/tidy", ""),
-    ("tests/api", BELOW_CLI),
-    ("tests/bench", BELOW_CLI),
-    ("tests/kubernetes", BELOW_CLI),
-    ("tests/simulation", BELOW_CLI),
-    (FUZZ, BELOW_CLI),
+    ("tests/api", LIBRARIES),
+    ("tests/bench", LIBRARIES),
+    ("tests/kubernetes", LIBRARIES),
+    ("tests/simulation", LIBRARIES),
+    (FUZZ, LIBRARIES),
 ];
-const BELOW_CLI: &str = "chaos client control-plane controllers core host identity images images-testing local-cluster network node-agent \
-                         proto raft runtime scheduler yaml";
+const LIBRARIES: &str = "chaos client commands control-plane controllers core host identity images images-testing local-cluster network \
+                         node-agent proto raft runtime scheduler yaml";
 const UNSAFE: &str = "node-agent/linux";
 /// The macro of libFuzzer exports functions, which counts as unsafe code.
 const FUZZ: &str = "tests/fuzz";

@@ -12,6 +12,8 @@ type Layers = &'static [&'static [&'static str]];
 /// The source folders whose layers are kept.
 const CRATES: &[(&str, Layers)] = &[
     ("cli/src/", CLI),
+    ("cli/commands/src/", COMMANDS),
+    ("cli/daemons/src/", DAEMONS),
     ("control-plane/core/src/", CORE),
     ("control-plane/core/scheduler/src/", SCHEDULER),
     ("control-plane/core/controllers/src/", CONTROLLERS),
@@ -162,6 +164,15 @@ const AGENT: Layers = &[
 ];
 
 const CLI: Layers = &[
+    &["client_only"],
+    &["daemons"],
+    &["command_line"],
+    &["tracing_setup"],
+];
+
+const DAEMONS: Layers = &[&["failure", "setup"], &["verbs"]];
+
+const COMMANDS: Layers = &[
     &[
         "any_kind",
         "duration",
@@ -179,10 +190,8 @@ const CLI: Layers = &[
     &["target"],
     &["manifest"],
     &["command_context"],
-    &["daemons", "person_roles", "pod_stream"],
+    &["person_roles", "pod_stream"],
     &["verbs"],
-    &["command_line"],
-    &["tracing_setup"],
 ];
 
 const SERVER: Layers = &[

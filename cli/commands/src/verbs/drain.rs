@@ -1,0 +1,286 @@
+//! Owns `bosun drain`: cordons a node, and evicts the pods on it so that their owners recreate them elsewhere. Pods of
+//! DaemonSets stay, because they belong to the node.
+
+use super::cordon;
+use super::delete::{AwaitedDeletion, gone};
+use crate::command_context::CommandContext;
+use crate::output::terminal::print_line;
+use anyhow::{Result, bail};
+use bosun_client::{ApiError, Client, Deleted, Query};
+use bosun_proto::core_v1::{Pod, Volume};
+use bosun_proto::{Key, Kind, Resource, meta_v1};
+use clap::Args as ClapArgs;
+use futures::future::try_join_all;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a pod that its budget holds is left alone before it is asked for again.
+const BUDGET_PAUSE: Duration = Duration::from_secs(1);
+
+/// The arguments of `drain`.
+#[derive(Debug, ClapArgs)]
+#[command(
+    after_help = "Examples:\n  bosun drain worker-1\n  bosun drain worker-1 --force --grace-period 10 --timeout 5m"
+)]
+pub struct Args {
+    /// The nodes; node/NAME does, too
+    #[arg(required = true, value_name = "NODE")]
+    nodes: Vec<String>,
+    /// Also pods that have no owner: nobody recreates them
+    #[arg(long)]
+    force: bool,
+    /// Changes nothing: the pods of DaemonSets always stay. `kubectl drain` needs it
+    #[arg(long = "ignore-daemonsets", hide = true)]
+    _ignore_daemonsets: bool,
+    /// Also pods that keep data in an emptyDir, which is lost
+    #[arg(long)]
+    delete_emptydir_data: bool,
+    /// Seconds a pod may take to end; -1 for what the pod says
+    #[arg(long, value_name = "SECONDS", default_value_t = -1, allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+    grace_period: i64,
+    /// Delete the pods instead of evicting them: PodDisruptionBudgets are not asked
+    #[arg(long)]
+    disable_eviction: bool,
+    /// How long to wait; 0 waits for ever
+    #[arg(long, value_name = "SPAN", default_value = "0", value_parser = crate::duration::parse)]
+    timeout: Duration,
+}
+
+/// What is to be done with one pod.
+#[derive(Debug, PartialEq, Eq)]
+enum DrainDecision {
+    /// It is deleted; with a warning, if something is lost by it.
+    Evicted(Option<&'static str>),
+    /// It stays, and why that may be said.
+    Left(&'static str),
+    /// It must not be deleted without leave; why, and which option gives it.
+    Kept(&'static str, &'static str),
+}
+
+/// Drains the nodes, one after the other.
+pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let client = context.client()?;
+    for node in &args.nodes {
+        let node = cordon::node_name(node);
+        cordon::set(context, &client, node, true).await?;
+        let query = Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}"));
+        let pods = client.list_as::<Pod>(query).await?;
+        let evicted = choose(context, node, &pods, &args)?;
+        let all = try_join_all(evicted.iter().map(|pod| evict(context, &client, pod, &args)));
+        if args.timeout.is_zero() {
+            all.await?;
+        } else if let Ok(result) = tokio::time::timeout(args.timeout, all).await {
+            result?;
+        } else {
+            bail!(
+                "not all pods of node \"{node}\" were gone after {} s; they go on ending, and it stays cordoned",
+                args.timeout.as_secs()
+            );
+        }
+        print_line(&format!("node/{node} drained"))?;
+    }
+    Ok(())
+}
+
+/// The pods to delete; an error when there are some that must not be.
+fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) -> Result<Vec<Arc<Pod>>> {
+    let mut evicted = Vec::new();
+    let mut kept: Vec<(String, Vec<String>)> = Vec::new();
+    for pod in pods {
+        let name = format!("{}/{}", pod.metadata().namespace, pod.metadata().name);
+        match decide(pod, args) {
+            DrainDecision::Evicted(warning) => {
+                if let Some(warning) = warning {
+                    context.terminal.warning(&format!("deleting {warning}: {name}"));
+                }
+                evicted.push(Arc::clone(pod));
+            }
+            DrainDecision::Left(what) => context.terminal.warning(&format!("ignoring {what}: {name}")),
+            DrainDecision::Kept(what, option) => {
+                let reason = format!("cannot delete {what} (use {option} to override)");
+                match kept.iter_mut().find(|(other, _)| *other == reason) {
+                    Some((_, names)) => names.push(name),
+                    None => kept.push((reason, vec![name])),
+                }
+            }
+        }
+    }
+    if kept.is_empty() {
+        return Ok(evicted);
+    }
+    let reasons: Vec<String> = kept
+        .iter()
+        .map(|(reason, names)| format!("{reason}: {}", names.join(", ")))
+        .collect();
+    bail!(
+        "unable to drain node \"{node}\", which stays cordoned: {}",
+        reasons.join("; ")
+    )
+}
+
+fn decide(pod: &Pod, args: &Args) -> DrainDecision {
+    let owner = pod
+        .metadata()
+        .owner_references
+        .iter()
+        .find(|owner| owner.controller == Some(true));
+    let phase = pod.status.as_ref().map_or("", |status| status.phase.as_str());
+    if matches!(phase, "Succeeded" | "Failed") {
+        return DrainDecision::Evicted(None);
+    }
+    if owner.is_some_and(|owner| owner.kind == "DaemonSet") {
+        return DrainDecision::Left("Pods managed by a DaemonSet");
+    }
+    let is_empty_dir = |volume: &Volume| {
+        let source = volume.volume_source.as_ref();
+        source.is_some_and(|source| source.empty_dir.is_some())
+    };
+    let has_data = pod
+        .spec
+        .as_ref()
+        .is_some_and(|spec| spec.volumes.iter().any(is_empty_dir));
+    match (owner.is_none(), has_data) {
+        (true, _) if !args.force => DrainDecision::Kept("Pods that declare no controller", "--force"),
+        (_, true) if !args.delete_emptydir_data => {
+            DrainDecision::Kept("Pods with local storage", "--delete-emptydir-data")
+        }
+        (true, _) => DrainDecision::Evicted(Some("Pods that declare no controller")),
+        (false, _) => DrainDecision::Evicted(None),
+    }
+}
+
+/// Ends a pod, as soon as its budgets allow it, and waits until it is gone.
+async fn evict(context: &CommandContext, client: &Client, pod: &Pod, args: &Args) -> Result<()> {
+    let metadata = pod.metadata();
+    print_line(&format!("evicting pod {}/{}", metadata.namespace, metadata.name))?;
+    let key = Key::new(Kind::Pod, &metadata.namespace, &metadata.name);
+    let options = meta_v1::DeleteOptions {
+        grace_period_seconds: (args.grace_period >= 0).then_some(args.grace_period),
+        preconditions: Some(meta_v1::Preconditions {
+            uid: Some(metadata.uid.clone()),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    match end(context, client, &key, options, args.disable_eviction).await {
+        Ok(deleted) if deleted.gone => {}
+        Ok(_) => {
+            let uid = metadata.uid.clone();
+            gone(client, &AwaitedDeletion { key, uid }).await?;
+        }
+        // Gone already, or another one of its name.
+        Err(error) if error.is_not_found() || error.is_conflict() => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(print_line(&format!("pod/{} evicted", metadata.name))?)
+}
+
+/// Asks for a pod's end until it may begin.
+async fn end(
+    context: &CommandContext,
+    client: &Client,
+    key: &Key,
+    options: meta_v1::DeleteOptions,
+    disable_eviction: bool,
+) -> Result<Deleted, ApiError> {
+    if disable_eviction {
+        return client.delete(key, options).await;
+    }
+    let mut told = false;
+    loop {
+        match client.evict(&key.namespace, &key.name, options.clone()).await {
+            Err(error) if error.is_held_by_budget() => {
+                if !told {
+                    context.terminal.warning(&format!("waiting, since {error}"));
+                }
+                told = true;
+                tokio::time::sleep(BUDGET_PAUSE).await;
+            }
+            other => return other,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bosun_proto::Object;
+    use serde_json::{Value, json};
+
+    fn pod(owner: Option<&str>, volume: Option<Value>, phase: &str) -> Arc<Pod> {
+        let owners = owner.map(
+            |kind| json!([{"apiVersion": "v1", "kind": kind, "name": "o", "uid": "u", "controller": true}]),
+        );
+        let (object, unknown) = Object::from_json(json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {"name": "p", "namespace": "default", "ownerReferences": owners.unwrap_or(json!([]))},
+            "spec": {"containers": [{"name": "a"}], "volumes": volume.map_or(json!([]), |volume| json!([volume]))},
+            "status": {"phase": phase},
+        }))
+        .expect("a pod");
+        assert!(unknown.is_empty());
+        Arc::clone(Pod::from_object(&object).expect("a pod"))
+    }
+
+    #[test]
+    fn what_would_be_lost_is_deleted_only_with_leave() {
+        let args = |force, data| Args {
+            nodes: Vec::new(),
+            force,
+            _ignore_daemonsets: false,
+            delete_emptydir_data: data,
+            grace_period: -1,
+            disable_eviction: false,
+            timeout: Duration::ZERO,
+        };
+        let (none, all) = (args(false, false), args(true, true));
+        let data = json!({"name": "d", "emptyDir": {}});
+        let bare = "Pods that declare no controller";
+        for (pod, without, with) in [
+            (
+                pod(Some("Job"), None, "Running"),
+                DrainDecision::Evicted(None),
+                DrainDecision::Evicted(None),
+            ),
+            (
+                pod(None, None, "Running"),
+                DrainDecision::Kept(bare, "--force"),
+                DrainDecision::Evicted(Some(bare)),
+            ),
+            (
+                pod(None, Some(data.clone()), "Succeeded"),
+                DrainDecision::Evicted(None),
+                DrainDecision::Evicted(None),
+            ),
+            (
+                pod(Some("ReplicaSet"), Some(data), "Running"),
+                DrainDecision::Kept("Pods with local storage", "--delete-emptydir-data"),
+                DrainDecision::Evicted(None),
+            ),
+            (
+                pod(
+                    Some("ReplicaSet"),
+                    Some(json!({"name": "h", "hostPath": {"path": "/"}})),
+                    "Running",
+                ),
+                DrainDecision::Evicted(None),
+                DrainDecision::Evicted(None),
+            ),
+            (
+                pod(Some("DaemonSet"), None, "Running"),
+                DrainDecision::Left("Pods managed by a DaemonSet"),
+                DrainDecision::Left("Pods managed by a DaemonSet"),
+            ),
+        ] {
+            assert_eq!((decide(&pod, &none), decide(&pod, &all)), (without, with));
+        }
+    }
+
+    #[test]
+    fn nodes_are_named_with_or_without_their_kind() {
+        for word in ["n-1", "node/n-1", "no/n-1", "nodes/n-1"] {
+            assert_eq!(cordon::node_name(word), "n-1");
+        }
+    }
+}

@@ -1,0 +1,309 @@
+//! Owns `bosun history`: the past runs of CronJobs and Jobs, also those whose Jobs are deleted.
+
+use super::pipeline_runs::{self, PipelineRun};
+use crate::command_context::CommandContext;
+use crate::failure::UsageError;
+use crate::output::format::{self, Format};
+use crate::output::names::reference;
+use crate::output::table::Table;
+use crate::output::terminal::{print_line, print_lines};
+use crate::target::{self, Target};
+use anyhow::{Result, bail};
+use bosun_client::{ApiError, Client};
+use bosun_core::job_records::{self, COLUMNS};
+use bosun_core::kinds::age;
+use bosun_core::kinds::job::step;
+use bosun_core::pipelines::RunState;
+use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::records_v1::JobRecord;
+use bosun_proto::{Key, Kind, Time};
+use clap::Args as ClapArgs;
+use std::cmp::Reverse;
+
+/// The arguments of `history`.
+#[derive(Debug, ClapArgs)]
+#[command(
+    after_help = "Examples:\n  bosun history cronjob/nightly\n  bosun history pipeline/extract\n  \
+                  bosun history --failed -A\n  bosun history cronjob/nightly -o json\n  bosun logs job/nightly-29453880"
+)]
+pub struct Args {
+    /// cronjob/NAME, pipeline/NAME or job/NAME; everything in the namespace if left out
+    #[arg(value_name = "WHAT")]
+    words: Vec<String>,
+    /// Only runs that have failed, and runs of CronJobs that were replaced or deleted before they ended
+    #[arg(long)]
+    failed: bool,
+    /// Show at most COUNT runs, the latest ones; 0 for all
+    #[arg(long, value_name = "COUNT", default_value_t = 20)]
+    limit: u32,
+    /// wide, yaml, json, name or jsonpath=TEMPLATE
+    #[arg(short, long, value_name = "FORM", value_parser = format::parse)]
+    output: Option<Format>,
+    /// In all namespaces
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    all_namespaces: bool,
+    /// Leave out the headings
+    #[arg(long)]
+    no_headers: bool,
+}
+
+/// Shows the past runs, the latest first.
+pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    if let Some(name) = pipeline_runs::named(&args.words) {
+        return show_pipeline(context, &args, name).await;
+    }
+    let owner = owner(&args.words)?;
+    let client = context.client()?;
+    let mut request = FindJobRecordsRequest {
+        limit: args.limit,
+        ..FindJobRecordsRequest::default()
+    };
+    if !args.all_namespaces {
+        context.namespace().clone_into(&mut request.namespace);
+    }
+    match &owner {
+        Some((Kind::CronJob, name)) => request.cron_job.clone_from(name),
+        Some((_, name)) => request.job.clone_from(name),
+        None => {}
+    }
+    let found = if args.failed {
+        failed_runs(&client, request).await
+    } else {
+        client.job_records(request).await
+    };
+    let found = match found {
+        Err(error) if error.is_unknown_call() => {
+            bail!("the server is older than this program and keeps no history; upgrade it")
+        }
+        found => found?,
+    };
+    if found.records.is_empty()
+        && let Some((kind, name)) = &owner
+        && !args.all_namespaces
+    {
+        // A name that does not exist is an error.
+        client.get(&Key::new(*kind, context.namespace(), name)).await?;
+    }
+    show(context, &args, &found)?;
+    let latest = found.records.first().and_then(|record| record.metadata.as_ref());
+    if let Some(name) = latest
+        .and_then(step::pipeline_of)
+        .filter(|_| owner.is_some() && args.output.is_none())
+    {
+        context.terminal.note(&format!(
+            "This is one step of a pipeline; `bosun history pipeline/{name}` shows whole runs."
+        ));
+    }
+    Ok(())
+}
+
+/// Shows one line for each run, also for those that have not ended.
+async fn show_pipeline(context: &CommandContext, args: &Args, name: &str) -> Result<()> {
+    if args.all_namespaces {
+        return Err(UsageError::new("a pipeline is in one namespace; give -n instead of -A").into());
+    }
+    let client = context.client()?;
+    let mut runs = pipeline_runs::find(&client, context.namespace(), name).await?;
+    if runs.is_empty() {
+        client
+            .get(&Key::new(Kind::CronJob, context.namespace(), name))
+            .await?;
+    }
+    runs.retain(|run| !args.failed || matches!(run.state(), RunState::Failed | RunState::Stopped));
+    let count = runs.len();
+    if args.limit != 0 {
+        runs.truncate(args.limit as usize);
+    }
+    let format = args.output.clone().unwrap_or_default();
+    match &format {
+        Format::Table | Format::Wide if runs.is_empty() => {
+            context.terminal.note(&format!(
+                "No run of a pipeline has the step {name} yet, or none that fits."
+            ));
+        }
+        Format::Table | Format::Wide => {
+            print_lines(runs_table(&runs, context.now()).lines(!args.no_headers))?;
+        }
+        Format::Name => runs.iter().try_for_each(|run| print_line(&run.name))?,
+        Format::Yaml | Format::Json | Format::Values(_) => {
+            format.print_document(&format::list(runs.iter().map(PipelineRun::document).collect()))?;
+        }
+    }
+    if runs.len() < count {
+        context
+            .terminal
+            .note("There are older ones; --limit shows more of them.");
+    }
+    Ok(())
+}
+
+fn runs_table(runs: &[PipelineRun], now: Time) -> Table {
+    let mut table =
+        Table::new(["Run", "Due", "Started", "Duration", "Result", "Retries", "Steps"].map(str::to_owned));
+    for run in runs {
+        table.push(vec![
+            run.name.clone(),
+            run.due().to_owned(),
+            format!("{} ago", age::since(run.start(), now)),
+            age::since(run.start(), run.end().unwrap_or(now)),
+            run.state().word().to_owned(),
+            run.retries().to_string(),
+            run.summary(),
+        ]);
+    }
+    table
+}
+
+/// A record does not say who has deleted a Job, so each deleted run of a CronJob counts as replaced. Other deleted Jobs were cancelled.
+async fn failed_runs(
+    client: &Client,
+    request: FindJobRecordsRequest,
+) -> Result<FindJobRecordsResponse, ApiError> {
+    let with_result = |result: &str, limit: u32| FindJobRecordsRequest {
+        result: result.to_owned(),
+        limit,
+        ..request.clone()
+    };
+    let mut found = client.job_records(with_result("Failed", request.limit)).await?;
+    // Without a limit, because the server cannot leave out the cancelled Jobs.
+    let deleted = client.job_records(with_result("Deleted", 0)).await?;
+    let replaced = deleted
+        .records
+        .into_iter()
+        .filter(|record| !record.cron_job.is_empty());
+    found.records.extend(replaced);
+    found
+        .records
+        .sort_by_key(|record| Reverse(job_records::version_of(record)));
+    found.more |= deleted.more;
+    let limit = request.limit as usize;
+    if limit != 0 && found.records.len() > limit {
+        found.records.truncate(limit);
+        found.more = true;
+    }
+    Ok(found)
+}
+
+/// The CronJob or Job whose runs are wanted. A name alone is that of a CronJob.
+fn owner(words: &[String]) -> Result<Option<(Kind, String)>, UsageError> {
+    let targets = match words {
+        [] => return Ok(None),
+        [name] if !name.contains('/') && Kind::parse_word(name).is_none() => {
+            return Ok(Some((Kind::CronJob, name.clone())));
+        }
+        words => target::parse(words)?,
+    };
+    match targets.as_slice() {
+        [Target::Named(kind @ (Kind::CronJob | Kind::Job), name)] => Ok(Some((*kind, name.clone()))),
+        _ => Err(UsageError::new(
+            "only CronJobs and Jobs have a history; name one, as in cronjob/nightly, or none for all in the namespace",
+        )),
+    }
+}
+
+fn show(context: &CommandContext, args: &Args, found: &FindJobRecordsResponse) -> Result<()> {
+    let format = args.output.clone().unwrap_or_default();
+    match &format {
+        Format::Table | Format::Wide if found.records.is_empty() => {
+            context.terminal.note("No run has ended yet, or none that fits.");
+        }
+        Format::Table | Format::Wide => {
+            let is_wide = matches!(format, Format::Wide);
+            let table = table(&found.records, is_wide, args.all_namespaces, context.now());
+            print_lines(table.lines(!args.no_headers))?;
+        }
+        Format::Name => {
+            for record in &found.records {
+                print_line(&reference(Kind::Job, &metadata(record).name))?;
+            }
+        }
+        Format::Yaml | Format::Json | Format::Values(_) => {
+            let documents = found.records.iter().map(job_records::document).collect();
+            format.print_document(&format::list(documents))?;
+        }
+    }
+    if found.more {
+        // On standard error, so that programs that read the output do not see it.
+        context.terminal.note(if args.limit == 0 {
+            "There are older ones, but they do not fit into an answer. Name a CronJob or a Job to see more of its runs."
+        } else {
+            "There are older ones; --limit shows more of them."
+        });
+    }
+    Ok(())
+}
+
+fn table(records: &[JobRecord], is_wide: bool, with_namespaces: bool, now: Time) -> Table {
+    let shown = |columns: Vec<String>| {
+        let columns = COLUMNS.iter().zip(columns);
+        let shown = columns.filter(move |(column, _)| is_wide || !column.wide);
+        shown.map(|(_, text)| text)
+    };
+    let headings = COLUMNS.iter().map(|column| column.name.to_owned()).collect();
+    let first = with_namespaces.then(|| "Namespace".to_owned());
+    let mut table = Table::new(first.into_iter().chain(["Job".to_owned()]).chain(shown(headings)));
+    for record in records {
+        let metadata = metadata(record);
+        let first = with_namespaces.then(|| metadata.namespace.clone());
+        let names = first.into_iter().chain([metadata.name]);
+        table.push(names.chain(shown(job_records::cells(record, now))).collect());
+    }
+    table
+}
+
+fn metadata(record: &JobRecord) -> ObjectMeta {
+    record.metadata.clone().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_alone_is_that_of_a_cron_job() {
+        for (line, expected) in [
+            ("", Some("")),
+            ("nightly", Some("CronJob nightly")),
+            ("cronjob/nightly", Some("CronJob nightly")),
+            ("cj nightly", Some("CronJob nightly")),
+            ("job/once", Some("Job once")),
+            ("jobs", None),
+            ("pod/x", None),
+            ("job/a job/b", None),
+        ] {
+            let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+            let found = owner(&words).map(|owner| match owner {
+                Some((kind, name)) => format!("{kind} {name}"),
+                None => String::new(),
+            });
+            assert_eq!(found.ok().as_deref(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn runs_in_a_table() {
+        let record = JobRecord {
+            metadata: Some(ObjectMeta {
+                name: "nightly-29453761".to_owned(),
+                namespace: "shop".to_owned(),
+                ..ObjectMeta::default()
+            }),
+            due_time: "2026-01-01T03:00:00+01:00".to_owned(),
+            start_time: Some(Time::from_seconds(0)),
+            end_time: Some(Time::from_seconds(75)),
+            result: "Failed".to_owned(),
+            exit_code: Some(3),
+            node: "n1".to_owned(),
+            ..JobRecord::default()
+        };
+        let lines = table(&[record], false, true, Time::from_seconds(600)).lines(true);
+        assert_eq!(
+            lines,
+            [
+                "NAMESPACE   JOB                DUE                         STARTED   DURATION   RESULT   EXIT CODE   NODE",
+                "shop        nightly-29453761   2026-01-01T03:00:00+01:00   10m ago   75s        Failed   3           n1",
+            ]
+        );
+    }
+}

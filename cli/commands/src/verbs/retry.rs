@@ -1,0 +1,288 @@
+//! Owns `bosun retry`: a new Job that runs what a failed one has not completed. The Job itself is made in bosun-core.
+
+use super::ownership::controlled_by;
+use super::pipeline_runs;
+use crate::command_context::CommandContext;
+use crate::failure::UsageError;
+use crate::output::names::{qualified, reference};
+use crate::output::terminal::print_line;
+use crate::target::{self, Target};
+use crate::verbs::shared_options::DryRun;
+use anyhow::{Result, bail};
+use bosun_client::{Client, Query};
+use bosun_core::kinds::cron_job::owner_name;
+use bosun_core::kinds::job::retry::{
+    RETRY_OF_ANNOTATION, Unfinished, retry_from, retry_name, retry_number, retry_of,
+};
+use bosun_core::kinds::job::{self, JobOutcome, step};
+use bosun_proto::batch_v1::Job;
+use bosun_proto::{Key, Kind, Object, Resource as _};
+use clap::Args as ClapArgs;
+use std::sync::Arc;
+
+/// How many retries of a Job are looked through.
+const RETRIES_MAX: u32 = 1_000;
+
+/// The arguments of `retry`.
+#[derive(Debug, ClapArgs)]
+#[command(
+    after_help = "The failed Job stays as it is, with its pods and its output. A new Job, NAME-retry-1, runs the indexes that have not \
+                  completed; without indexes, as many pods as are missing. It starts at once, also if the failed one had to wait for other \
+                  Jobs, and belongs to the same CronJob. It is refused while another Job of that CronJob runs, unless concurrencyPolicy is \
+                  Allow. If the new Job fails too, the same command makes NAME-retry-2 with what is left \
+                  then.\n\nIn a pipeline, all failed steps of the run and the steps after them run again, with their present \
+                  templates.\n\nExamples:\n  bosun retry job/import\n  bosun retry cronjob/nightly      # its latest Job\n  bosun retry \
+                  pipeline/extract     # its latest run\n  bosun retry pipeline/extract --from transform"
+)]
+pub struct Args {
+    /// job/NAME..., cronjob/NAME for the latest Job that it has started, or pipeline/NAME for its latest run
+    #[arg(required = true, value_name = "WHAT")]
+    words: Vec<String>,
+    /// In a pipeline, also run this step and the steps after it again, even if they have succeeded
+    #[arg(long, value_name = "STEP")]
+    from: Option<String>,
+    #[command(flatten)]
+    dry_run: DryRun,
+}
+
+/// Retries each Job.
+pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let client = context.client()?;
+    if let Some(name) = pipeline_runs::named(&args.words) {
+        return retry_latest_run(context, &client, name, &args).await;
+    }
+    for target in target::parse(&args.words)? {
+        let Target::Named(kind, name) = &target else {
+            return Err(UsageError::new("name the Job to retry, for example job/import").into());
+        };
+        let job = match kind {
+            Kind::Job => client.get_as::<Job>(context.namespace(), name).await?,
+            Kind::CronJob => latest_job(context, &client, name).await?,
+            _ => {
+                let kind = qualified(*kind);
+                let message =
+                    format!("a {kind} cannot be retried; a job can, and the latest job of a cronjob");
+                return Err(UsageError::new(message).into());
+            }
+        };
+        match (step::run_of(job.metadata()), &args.from) {
+            (Some(_), _) if *kind == Kind::CronJob => retry_latest_run(context, &client, name, &args).await?,
+            (Some(run), Some(from)) => retry_run(context, &client, run, from, args.dry_run).await?,
+            (None, Some(_)) => bail!(
+                "{} is no step of a pipeline; leave out --from",
+                reference(*kind, name)
+            ),
+            (_, None) => retry(context, &client, Arc::clone(&job), args.dry_run).await?,
+        }
+    }
+    Ok(())
+}
+
+/// The Job that a CronJob has started last.
+async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
+    let key = Key::new(Kind::CronJob, context.namespace(), name);
+    let jobs = controlled_by(client, &client.get(&key).await?, Kind::Job).await?;
+    let latest = jobs
+        .iter()
+        .filter_map(Job::from_object)
+        .max_by_key(|job| (job.metadata().creation_timestamp, job.metadata().name.clone()));
+    let Some(latest) = latest else {
+        bail!(
+            "{} has no Job any more; `bosun create job NAME --from=cronjob/{name}` runs it now",
+            reference(Kind::CronJob, name)
+        );
+    };
+    Ok(Arc::clone(latest))
+}
+
+/// Retries the latest run of a pipeline. The server extends the retry of one step to the others.
+async fn retry_latest_run(context: &CommandContext, client: &Client, name: &str, args: &Args) -> Result<()> {
+    let runs = pipeline_runs::find(client, context.namespace(), name).await?;
+    let Some(run) = runs.first() else {
+        bail!("no run of a pipeline has a step {name}; `bosun get cronjobs` lists the steps");
+    };
+    // Older servers know only the retry of a failed Job.
+    if let (None, Some(failed)) = (&args.from, run.failed_job()) {
+        match client.get_as::<Job>(context.namespace(), failed).await {
+            Err(error) if error.is_not_found() => {}
+            found => return retry(context, client, found?, args.dry_run).await,
+        }
+    }
+    let Some(from) = args.from.as_deref().or_else(|| run.step_to_retry()) else {
+        let earlier = runs.iter().find_map(pipeline_runs::PipelineRun::failed_job);
+        let hint = earlier.map_or_else(
+            || format!("--from STEP repeats a step, and `bosun trigger pipeline/{name}` starts a new run"),
+            |job| format!("`bosun retry job/{job}` retries an earlier run"),
+        );
+        bail!(
+            "the latest run, {}, has no failed step ({}); {hint}",
+            run.name,
+            run.summary()
+        );
+    };
+    retry_run(context, client, &run.name, from, args.dry_run).await
+}
+
+/// Retries a run from a step, which need not have a Job.
+async fn retry_run(
+    context: &CommandContext,
+    client: &Client,
+    run: &str,
+    from: &str,
+    dry_run: DryRun,
+) -> Result<()> {
+    let query = Query {
+        label_selector: format!("{}={run}", step::RUN_LABEL),
+        ..Query::new(Kind::Job, context.namespace())
+    };
+    let jobs = client.list(&query).await?.items;
+    let Some(newest) = jobs
+        .iter()
+        .filter_map(Job::from_object)
+        .max_by_key(|job| step::retry_of(job.metadata()))
+    else {
+        bail!("the Jobs of the run {run} are deleted; `bosun trigger pipeline/{from}` starts a new run");
+    };
+    let numbers = jobs.iter().map(|job| retry_number(&job.metadata().name));
+    let suffix = run.rsplit('-').next().unwrap_or_default();
+    let name = retry_name(
+        &format!("{from}-{suffix}"),
+        numbers.max().unwrap_or(0).saturating_add(1),
+    );
+    let request = Object::from(retry_from(newest, from, &name));
+    let checked = client.create(&request, true).await?.object;
+    if step::run_of(checked.metadata()).is_none() || owner_name(checked.metadata()) != Some(from) {
+        bail!(
+            "cannot retry the run {run} from {from}: its steps are no pipeline any more, or the servers are older than this program"
+        );
+    }
+    let written = client.create(&request, dry_run.on()).await?;
+    let (created, what) = (
+        reference(Kind::Job, &name),
+        describe_steps(&written.object).unwrap_or_default(),
+    );
+    Ok(print_line(&format!(
+        "{created} created{}: {what}",
+        dry_run.suffix()
+    ))?)
+}
+
+/// Names the steps that the server has started together with this retry; `None` outside of a pipeline.
+fn describe_steps(retry: &Object) -> Option<String> {
+    let metadata = retry.metadata();
+    let run = step::run_of(metadata)?;
+    let repeated = step::steps_of(metadata).filter(|(_, retry)| *retry == step::retry_of(metadata));
+    let names: Vec<&str> = repeated.map(|(name, _)| name).collect();
+    Some(format!("the run {run} goes on with {}", names.join(", ")))
+}
+
+async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run: DryRun) -> Result<()> {
+    let asked = reference(Kind::Job, &job.metadata().name);
+    let (last, name) = last_retry(client, job).await?;
+    let failed = reference(Kind::Job, &last.metadata().name);
+    match job::outcome_of(&last) {
+        Some(JobOutcome::Failed) => {}
+        Some(JobOutcome::Complete) if step::run_of(last.metadata()).is_some() => {
+            bail!("{failed} has succeeded; there is nothing to retry, but --from STEP repeats a step")
+        }
+        Some(JobOutcome::Complete) if failed == asked => {
+            bail!("{failed} has succeeded; there is nothing to retry")
+        }
+        Some(JobOutcome::Complete) => bail!("{failed} has completed {asked} already"),
+        None if failed == asked => {
+            bail!(
+                "{failed} has not ended yet; `bosun wait {failed} --for=condition=Failed` waits until it has"
+            )
+        }
+        None => bail!("{failed} retries {asked} already; `bosun logs -f {failed}` follows it"),
+    }
+    let (retry, unfinished) = retry_of(&last, &name);
+    let retry = Object::from(retry);
+    check_server(client, &retry).await?;
+    let written = client.create(&retry, dry_run.on()).await?;
+    let created = reference(Kind::Job, &name);
+    context.warn_all(&created, &written.warnings);
+    let what = describe_steps(&written.object).unwrap_or_else(|| describe(&unfinished, &last));
+    Ok(print_line(&format!(
+        "{created} created{}: {what}",
+        dry_run.suffix()
+    ))?)
+}
+
+/// Follows the retries of a Job up to the last one. Second: the name for the next.
+async fn last_retry(client: &Client, job: Arc<Job>) -> Result<(Arc<Job>, String)> {
+    let first = retry_number(&job.metadata().name).saturating_add(1);
+    let mut last = job;
+    for number in first..first.saturating_add(RETRIES_MAX) {
+        let metadata = last.metadata();
+        let name = retry_name(&metadata.name, number);
+        match client.get_as::<Job>(&metadata.namespace, &name).await {
+            Ok(found) => {
+                let of = found.metadata().annotations.get(RETRY_OF_ANNOTATION);
+                if of == Some(&metadata.uid) {
+                    last = found;
+                }
+            }
+            Err(error) if error.is_not_found() => return Ok((last, name)),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    bail!(
+        "{} has been retried more than {RETRIES_MAX} times",
+        reference(Kind::Job, &last.metadata().name)
+    )
+}
+
+/// Older servers do not know the annotation with the indexes. They would run all of them again.
+async fn check_server(client: &Client, retry: &Object) -> Result<()> {
+    let skipped = |object: &Object| Job::from_object(object).map_or(0, |job| job::skipped_indexes(job).len());
+    let expected = skipped(retry);
+    if expected == 0 {
+        return Ok(());
+    }
+    let checked = client.create(retry, true).await?.object;
+    let succeeded = Job::from_object(&checked).map_or(0, |job| job::status(job).succeeded);
+    // A step of a pipeline starts from the beginning if its template has changed.
+    if usize::try_from(succeeded) != Ok(expected) && step::run_of(checked.metadata()).is_none() {
+        bail!("the servers are older than this program, and would run all indexes again; upgrade them first");
+    }
+    Ok(())
+}
+
+fn describe(unfinished: &Unfinished, job: &Job) -> String {
+    let completions = job::spec(job).completions.unwrap_or(1);
+    match unfinished {
+        Unfinished::Indexes(indexes) if indexes.len() == 1 => {
+            format!("runs index {indexes} of {completions}")
+        }
+        Unfinished::Indexes(indexes) => format!("runs the indexes {indexes} of {completions}"),
+        Unfinished::Pods(pods) => format!("runs {pods} of {completions} completions"),
+        Unfinished::Everything => "runs it from the beginning".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn what_runs_again_is_told() {
+        let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "x"}, "spec": {"completions": 50}});
+        let job = Object::from_json(job).unwrap().0;
+        let job = Job::from_object(&job).unwrap();
+        for (unfinished, expected) in [
+            (
+                Unfinished::Indexes([17].into_iter().collect()),
+                "runs index 17 of 50",
+            ),
+            (
+                Unfinished::Indexes([3, 4, 5, 9].into_iter().collect()),
+                "runs the indexes 3-5,9 of 50",
+            ),
+            (Unfinished::Pods(2), "runs 2 of 50 completions"),
+        ] {
+            assert_eq!(describe(&unfinished, job), expected);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Owns `bosun backup`: a file from which a lost cluster can be restored, and the key that it is encrypted with.
+
+use anyhow::{Context as _, Error, Result};
+use bosun_commands::command_context::CommandContext;
+use bosun_commands::failure::UsageError;
+use bosun_commands::output::terminal::print_line;
+use bosun_commands::verbs::volume::facts::last_backup;
+use bosun_control_plane::{Backup, BackupWriter};
+use bosun_core::kinds::persistent_volume;
+use bosun_core::volumes::ClaimFacts;
+use bosun_identity::BackupKey;
+use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::images::image_of;
+use bosun_proto::{Kind, Resource as _};
+use clap::Args as ClapArgs;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// The arguments of `backup`.
+#[derive(Debug, ClapArgs)]
+pub struct Args {
+    /// Where to write the backup. It replaces an earlier one of that name when it is complete, and no other file
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// The key that encrypts it. If there is no such file, the command makes one. Use it for all backups, and keep it in another place
+    /// [default: FILE.key]
+    #[arg(long, value_name = "KEYFILE")]
+    key: Option<PathBuf>,
+    /// Make no backup, but check whether the one in FILE is complete and can be restored
+    #[arg(long)]
+    check: bool,
+}
+
+impl Args {
+    /// Whether a server has to send something.
+    pub fn needs_server(&self) -> bool {
+        !self.check
+    }
+}
+
+/// Makes or checks a backup.
+pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let key_file = key_file_of(&args.file, args.key);
+    if args.check {
+        check(context, &args.file, &key_file)
+    } else {
+        make(context, &args.file, &key_file).await
+    }
+}
+
+/// Where the key of a backup is, if the command line does not say it.
+pub(crate) fn key_file_of(backup: &Path, given: Option<PathBuf>) -> PathBuf {
+    given.unwrap_or_else(|| {
+        let mut path = backup.as_os_str().to_owned();
+        path.push(".key");
+        path.into()
+    })
+}
+
+async fn make(context: &CommandContext, file: &Path, key_file: &Path) -> Result<()> {
+    if file == key_file {
+        let message = "--key names the file of the backup; the key needs a file of its own";
+        return Err(UsageError::new(message).into());
+    }
+    let disk = &*context.host.disk;
+    let known_key = BackupKey::read(disk, key_file)?;
+    let is_new_key = known_key.is_none();
+    let mut parts = context.client()?.backup().await?;
+    let head = parts.next().await?.context("the server has sent no backup")?;
+    let key = known_key.map_or_else(BackupKey::generate, Ok)?;
+    let mut writer = BackupWriter::begin(&context.host, file, &key, &head)?;
+    if is_new_key {
+        // Before the backup gets its name, because nobody can read it without the key. But not if it cannot be written at all: the next
+        // attempt would take this key for one that the user knows already.
+        key.write(disk, key_file)?;
+    }
+    while let Some(part) = parts.next().await? {
+        writer.add(&part)?;
+    }
+    writer.finish()?;
+    let written = Backup::read(&context.host, file, key_file);
+    let (file, key_file) = (file.display(), key_file.display());
+    let outcome = if is_new_key {
+        format!(
+            "The backup is in {file}, and its key in {key_file}. Keep the key in another place: without it the backup is worthless, and \
+             anybody who has both controls the cluster."
+        )
+    } else {
+        format!("The backup is in {file}. Its key is still that in {key_file}.")
+    };
+    print_line(&outcome)?;
+    match written {
+        Ok(backup) => tell_what_is_missing(context, &backup),
+        // This program can save the backup of a newer server, but not read it.
+        Err(problem) => context.terminal.warning(&format!(
+            "cannot list the volumes and images that the backup lacks: {problem}"
+        )),
+    }
+    Ok(())
+}
+
+fn check(context: &CommandContext, file: &Path, key_file: &Path) -> Result<()> {
+    let backup = Backup::read(&context.host, file, key_file).map_err(Error::msg)?;
+    print_line(&format!(
+        "{} can be restored. It has {} objects as they were at {}.",
+        file.display(),
+        backup.count_objects(),
+        backup.time
+    ))?;
+    tell_what_is_missing(context, &backup);
+    Ok(())
+}
+
+/// Names the volumes and loaded images, of which a backup has only the objects. Scripts read standard output, so these are notes.
+fn tell_what_is_missing(context: &CommandContext, backup: &Backup) {
+    let state = backup.state();
+    let claims = ClaimFacts::all(state, None, &BTreeMap::new())
+        .into_iter()
+        .map(|facts| {
+            let node = facts
+                .node
+                .as_ref()
+                .map_or_else(String::new, |node| format!(" on node {node}"));
+            format!(
+                "claim {}/{}{node}, last backup: {}",
+                facts.namespace,
+                facts.name,
+                last_backup(&facts, context.now())
+            )
+        });
+    let volumes = state
+        .all::<PersistentVolume>(None)
+        .filter(|volume| persistent_volume::status(volume).phase != persistent_volume::phase::BOUND)
+        .map(|volume| format!("volume {}, which has no claim", volume.metadata().name));
+    let images = state.list(Kind::LoadedImage, None).map(|image| {
+        let metadata = image.metadata();
+        format!(
+            "loaded image {} in namespace {}; keep its archive",
+            image_of(&metadata.name),
+            metadata.namespace
+        )
+    });
+    for (index, line) in claims.chain(volumes).chain(images).enumerate() {
+        if index == 0 {
+            context.terminal.note("The backup does not hold the data of:");
+        }
+        context.terminal.note(&format!("  {line}"));
+    }
+}

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use super::Machine;
+use crate::machine::Machine;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 

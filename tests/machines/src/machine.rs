@@ -1,110 +1,252 @@
-//! A machine made of network, mount and PID namespaces, with its own /run, /etc and /var/log.
+//! One machine, whatever it is made of: its commands, its power, its disk and its link.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
+use parking_lot::Mutex;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-/// How long anything may take on a busy machine.
-const WAIT_MAX: Duration = Duration::from_mins(1);
-const POLL_PAUSE: Duration = Duration::from_millis(200);
+use crate::namespaces::Namespaces;
+use crate::port::{self, Port};
+use crate::script::{Script, eventually, patiently};
+use crate::systemd::Systemd;
 
-/// The first process. It ends with its standard input, and the kernel then kills all others.
-const INIT: &str = r#"
-mount -t tmpfs run /run
-mount -t tmpfs log /var/log
-mkdir /run/bin /run/etc /run/work
-ln -s "$1" /run/bin/bosun
-mount -t overlay etc -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
-rm -f /etc/resolv.conf /etc/docker/daemon.json
-echo 'nameserver 192.0.2.1' >/etc/resolv.conf
-ip link set lo up
-echo ready
-cat
-true
-"#;
+/// What a machine is made of.
+#[derive(Clone, Copy)]
+pub enum Kind<'a> {
+    /// Linux namespaces, which start in milliseconds. Scripts run as root in `sh`, and `$CHECKOUT` is the repository. The disk has /etc,
+    /// /var/lib and /var/log, and loses unsynced writes with its power.
+    Namespaces {
+        /// The machine's `bosun`.
+        program: &'a Path,
+    },
+    /// A container with Debian and systemd, on which a test [installs the .deb](crate::serve_release). Scripts run in `bash` as the user
+    /// `admin`, who may use sudo and ssh.
+    Systemd {
+        /// The names and addresses for /etc/hosts.
+        hosts: &'a [(&'a str, String)],
+    },
+}
 
-/// Loses power when it is dropped, or when this process ends.
+/// What each [`Kind`] implements.
+pub(crate) trait Platform: Send {
+    /// Returns the id of a process in the machine's namespaces.
+    fn boot(&mut self) -> Result<u32, String>;
+
+    /// A script that succeeds when the boot is over.
+    fn boot_check(&self) -> &'static str {
+        "true"
+    }
+
+    /// A shell on the machine. `pid` is from [`boot`](Self::boot).
+    fn shell(&self, pid: u32) -> Command;
+
+    /// A script that prints the last log lines.
+    fn log_script(&self) -> &'static str;
+
+    /// Kills all processes at once.
+    fn halt(&mut self) -> Result<(), String>;
+
+    /// Replaces the disk of a halted machine.
+    fn wipe(&mut self) -> Result<(), String>;
+}
+
+/// Loses power when it is dropped, or when this process ends. Prints its last log lines if a panic drops it.
 pub struct Machine {
-    holder: Child,
+    name: String,
+    /// The last byte of its address.
+    number: u8,
+    /// The hub has none.
+    port: Option<Port>,
+    state: Mutex<State>,
+}
+
+struct State {
+    platform: Box<dyn Platform>,
+    /// From [`Platform::boot`], unless the machine is off.
+    pid: Option<u32>,
+    /// The names and commands that start at each boot.
+    services: Vec<(String, String)>,
+    /// The last log lines before the latest loss of power.
+    earlier_log: String,
 }
 
 impl Machine {
-    /// `program` becomes the machine's `bosun`.
-    pub(super) fn start(program: &Path) -> Result<Self, String> {
-        let mut command = Command::new("unshare");
-        command
-            .args([
-                "--net",
-                "--pid",
-                "--fork",
-                "--mount-proc",
-                "sh",
-                "-ec",
-                INIT,
-                "init",
-            ])
-            .arg(program);
-        let holder = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut machine = Self {
-            holder: holder.map_err(|error| format!("unshare: {error}"))?,
-        };
-        let ready = machine
-            .holder
-            .stdout
-            .take()
-            .and_then(|output| BufReader::new(output).lines().next());
-        ready
-            .map(|_| machine)
-            .ok_or_else(|| "it takes root and iproute2".to_owned())
+    /// Starts the machine of namespaces that has the switch, at 192.0.2.`number`. The error says what the real machine lacks.
+    pub fn hub(program: &Path, number: u8) -> Result<Self, String> {
+        let hub = Self::new("hub", number, None, Box::new(Namespaces::new(program)?))?;
+        hub.try_run(&format!(
+            "ip link add lan address {} up type bridge; ip address add {}/24 dev lan",
+            port::mac_address(number),
+            hub.address()
+        ))?;
+        Ok(hub)
     }
 
-    pub(super) fn pid(&self) -> u32 {
-        self.holder.id()
+    /// Starts a machine at 192.0.2.`number`, with this hub as its switch and gateway.
+    #[must_use]
+    #[track_caller]
+    pub fn connect(&self, name: &str, number: u8, kind: Kind<'_>) -> Self {
+        let port = Port {
+            hub: File::open(format!("/proc/{}/ns/net", self.pid())).expect("the hub runs"),
+            hub_number: self.number,
+            name: name.to_owned(),
+        };
+        let platform: Box<dyn Platform> = match kind {
+            Kind::Namespaces { program } => Box::new(must(Namespaces::new(program))),
+            Kind::Systemd { hosts } => Box::new(must(Systemd::new(name, &self.address(), hosts))),
+        };
+        must(Self::new(name, number, Some(port), platform))
+    }
+
+    fn new(name: &str, number: u8, port: Option<Port>, platform: Box<dyn Platform>) -> Result<Self, String> {
+        let state = State {
+            platform,
+            pid: None,
+            services: Vec::new(),
+            earlier_log: String::new(),
+        };
+        let machine = Self {
+            name: name.to_owned(),
+            number,
+            port,
+            state: Mutex::new(state),
+        };
+        machine.boot().map(|()| machine)
+    }
+
+    /// The name that the test has given it.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Its IP address.
+    pub fn address(&self) -> String {
+        port::address(self.number)
+    }
+
+    fn is_on(&self) -> bool {
+        self.state.lock().pid.is_some()
+    }
+
+    #[track_caller]
+    fn pid(&self) -> u32 {
+        let pid = self.state.lock().pid;
+        pid.unwrap_or_else(|| panic!("{} is off", self.name))
+    }
+
+    #[track_caller]
+    fn port(&self) -> &Port {
+        self.port
+            .as_ref()
+            .expect("the hub has no link, and its switch needs power")
+    }
+}
+
+/// Faults.
+impl Machine {
+    /// Everything on the machine ends at once, and no connection is closed in order. Only its disk stays.
+    #[track_caller]
+    pub fn power_off(&self) {
+        let log = self.current_log();
+        self.state.lock().earlier_log = log;
+        must(self.port().unplug());
+        must(self.halt());
+    }
+
+    /// Boots a machine that is off, and starts its [services](Self::enable).
+    #[track_caller]
+    pub fn power_on(&self) {
+        assert!(!self.is_on(), "{} is on", self.name);
+        must(self.boot());
+    }
+
+    /// Cuts the power, and boots again.
+    #[track_caller]
+    pub fn reboot(&self) {
+        self.power_off();
+        self.power_on();
+    }
+
+    /// Cuts the power, unless the machine is off. At its next boot, the machine is a new one with the same name and address.
+    #[track_caller]
+    pub fn wipe_disk(&self) {
+        if self.is_on() {
+            self.power_off();
+        }
+        let mut state = self.state.lock();
+        state.services.clear();
+        must(state.platform.wipe());
+    }
+
+    /// The machine runs on, but no packet reaches it or leaves it.
+    #[track_caller]
+    pub fn cut_link(&self) {
+        must(self.port().cut());
+    }
+
+    /// Undoes [`cut_link`](Self::cut_link).
+    #[track_caller]
+    pub fn restore_link(&self) {
+        must(self.port().restore());
+    }
+
+    fn boot(&self) -> Result<(), String> {
+        let mut state = self.state.lock();
+        let pid = state.platform.boot()?;
+        state.pid = Some(pid);
+        let boot_check = state.platform.boot_check();
+        let services = state.services.clone();
+        drop(state);
+        if let Some(port) = &self.port {
+            port.plug(pid, self.number)?;
+        }
+        patiently(|| self.try_run(boot_check));
+        for (name, command) in services {
+            self.spawn(&name, &command);
+        }
+        Ok(())
+    }
+
+    fn halt(&self) -> Result<(), String> {
+        let mut state = self.state.lock();
+        state.pid.take().map_or(Ok(()), |_| state.platform.halt())
+    }
+
+    /// The machine's last log lines, also those before it lost power, to explain a failure.
+    pub fn last_log_lines(&self) -> String {
+        let earlier = match self.state.lock().earlier_log.as_str() {
+            "" => String::new(),
+            log => format!("{log}\n------ {} lost power\n", self.name),
+        };
+        format!("====== {}\n{earlier}{}\n", self.name, self.current_log())
+    }
+
+    fn current_log(&self) -> String {
+        let script = self.state.lock().platform.log_script();
+        let (Ok(log) | Err(log)) = self.try_run(script);
+        log
+    }
+}
+
+/// Commands.
+impl Machine {
+    /// Starts a shell script, which ends at the first command that fails.
+    #[track_caller]
+    pub fn start(&self, script: &str) -> Script {
+        let pid = self.pid();
+        let shell = self.state.lock().platform.shell(pid);
+        Script::start(shell, script)
     }
 
     /// Runs a shell script. Returns its output, or everything that it has printed if it fails.
     pub fn try_run(&self, script: &str) -> Result<String, String> {
-        let namespaces = [("net", "net"), ("mount", "mnt"), ("pid", "pid_for_children")];
-        let mut command = Command::new("nsenter");
-        command.args(namespaces.map(|(option, file)| format!("--{option}=/proc/{}/ns/{file}", self.pid())));
-        let path = format!(
-            "/run/bin:{}:/usr/sbin:/sbin",
-            std::env::var("PATH").unwrap_or_default()
-        );
-        command
-            .args(["sh", "-e"])
-            .env_clear()
-            .env("PATH", path)
-            .env("BOSUN_REGISTRY_MIRROR", "none")
-            .env("HOME", "/run");
-        let mut shell = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("nsenter comes with unshare");
-        // An error means that the machine is off, which the exit code says too.
-        drop(
-            shell
-                .stdin
-                .take()
-                .map(|mut input| write!(input, "{{\n{script}\n}} </dev/null\n")),
-        );
-        let output = shell
-            .wait_with_output()
-            .expect("the shell is a child of this process");
-        let [printed, errors] =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
-        if output.status.success() {
-            Ok(printed)
-        } else {
-            Err(format!("{printed}\n{errors}"))
+        if !self.is_on() {
+            return Err(format!("{} is off", self.name));
         }
+        self.start(script).wait()
     }
 
     /// Runs a script that has to succeed.
@@ -112,7 +254,31 @@ impl Machine {
     pub fn run(&self, script: &str) -> String {
         match self.try_run(script) {
             Ok(output) => output,
-            Err(output) => panic!("{script:.2000}\n{output}"),
+            Err(output) => panic!("on {}: {script:.2000}\n{output}", self.name),
+        }
+    }
+
+    /// Runs a script that has to succeed, and to print the text as output or as a message. Returns all that it has printed.
+    #[track_caller]
+    pub fn says(&self, script: &str, text: &str) -> String {
+        let output = self.run(&format!("exec 2>&1\n{script}"));
+        assert!(
+            output.contains(text),
+            "on {}, `{script}` has not said {text:?}:\n{output}",
+            self.name
+        );
+        output
+    }
+
+    /// Runs a script that has to fail, and to print the text. Returns all that it has printed.
+    #[track_caller]
+    pub fn refuses(&self, script: &str, text: &str) -> String {
+        match self.try_run(script) {
+            Err(output) if output.contains(text) => output,
+            result => panic!(
+                "on {}, `{script}` has not failed with {text:?}:\n{result:?}",
+                self.name
+            ),
         }
     }
 
@@ -125,11 +291,32 @@ impl Machine {
         })
     }
 
+    /// Repeats a script until it prints the text, whether or not it fails. Returns what it has printed then.
+    #[track_caller]
+    pub fn until_it_says(&self, script: &str, text: &str) -> String {
+        patiently(|| match self.try_run(script) {
+            Ok(output) | Err(output) if output.contains(text) => Ok(output),
+            Ok(output) | Err(output) => Err(format!(
+                "on {}, `{script}` does not say {text:?}:\n{output}",
+                self.name
+            )),
+        })
+    }
+
     /// Starts a command, whose output goes to /run/NAME.log.
     pub fn spawn(&self, name: &str, command: &str) {
         self.run(&format!(
             "setsid {command} >>/run/{name}.log 2>&1 & echo $! >/run/{name}.pid"
         ));
+    }
+
+    /// [Spawns](Self::spawn) a command now and at each boot, on a machine that has no systemd to do so.
+    pub fn enable(&self, name: &str, command: &str) {
+        self.state
+            .lock()
+            .services
+            .push((name.to_owned(), command.to_owned()));
+        self.spawn(name, command);
     }
 
     /// Signals what [`spawn`](Self::spawn) has started, and waits for its end.
@@ -158,21 +345,21 @@ impl Machine {
 }
 
 impl Drop for Machine {
+    #[expect(clippy::print_stderr, reason = "the test harness shows it with the failure")]
     fn drop(&mut self) {
-        // Waiting closes the standard input.
-        drop(self.holder.wait());
+        if std::thread::panicking() {
+            eprint!("{}", self.last_log_lines());
+        }
+        // A machine that is off has no link.
+        drop(self.port.as_ref().map(Port::unplug));
+        drop(self.halt());
     }
 }
 
-/// Polls until `check` succeeds. Panics with its last error after a minute.
 #[track_caller]
-pub fn eventually<T>(mut check: impl FnMut() -> Result<T, String>) -> T {
-    let start = Instant::now();
-    loop {
-        match check() {
-            Ok(value) => return value,
-            Err(problem) => assert!(start.elapsed() < WAIT_MAX, "waited in vain: {problem}"),
-        }
-        std::thread::sleep(POLL_PAUSE);
+fn must<T>(result: Result<T, String>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
     }
 }

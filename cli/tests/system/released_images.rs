@@ -12,9 +12,18 @@ const LAYER: &str = "agent/images/v1-root/layers/lB2vJsaUP7s7fbik6JGQtw";
 
 #[test]
 fn the_image_that_18576c7f_has_loaded_runs_from_its_store() {
+    check("18576c7f");
+}
+
+#[test]
+fn the_image_that_1460f9f1_has_loaded_runs_from_its_store() {
+    check("1460f9f1");
+}
+
+fn check(release: &str) {
     needs::root();
-    let cluster = open("18576c7f");
-    unpack(&cluster, "18576c7f/images.tar.gz");
+    let cluster = open(release);
+    unpack(&cluster, &format!("{release}/images.tar.gz"));
     // An agent that ignores the store unpacks the archive again, and so lacks this link.
     let layer = cluster.place.path(LAYER);
     std::fs::hard_link(layer.join("greeter"), layer.join("only-in-store")).unwrap();

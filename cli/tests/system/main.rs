@@ -18,6 +18,7 @@ mod images_without_root;
 mod ipv6;
 mod kubectl;
 mod local_clusters;
+mod machines;
 mod needs;
 mod network;
 mod pipelines;
@@ -27,7 +28,9 @@ mod python;
 #[cfg(target_arch = "x86_64")]
 mod released_images;
 mod small_disk;
+mod systemd;
 mod unprivileged;
+mod volumes;
 mod web_page;
 mod web_page_tab;
 

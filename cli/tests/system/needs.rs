@@ -1,7 +1,9 @@
 //! What tests need of the machine. Each function fails the test if that is missing, and says how to provide it.
 
+use std::path::PathBuf;
 use std::process::Command;
 
+use bosun_machines::Machine;
 use rustix::process::getuid;
 
 use crate::ordinary_user::as_user;
@@ -16,6 +18,19 @@ const USER_NAMESPACES: &str = "user namespaces: set the sysctl user.max_user_nam
 #[track_caller]
 pub(crate) fn root() {
     assert!(getuid().is_root(), "this test needs root: run it with sudo");
+}
+
+/// The binary for test machines. `BOSUN` names another one, such as that of the packages.
+pub(crate) fn program() -> PathBuf {
+    let given = std::env::var_os("BOSUN").map(|path| bosun_machines::checkout().join(path));
+    given.unwrap_or_else(|| env!("CARGO_BIN_EXE_bosun").into())
+}
+
+/// The hub of a LAN of test machines, at 192.0.2.`number`.
+#[track_caller]
+pub(crate) fn hub(number: u8) -> Machine {
+    root();
+    Machine::hub(&program(), number).unwrap_or_else(|missing| panic!("cannot start a machine: {missing}"))
 }
 
 /// A user who is not root can give containers their own processes and mounts.

@@ -312,12 +312,10 @@ fn a_cable_of_the_server_costs_no_pod_and_no_request() {
 fn a_laptop_needs_no_root_and_keeps_its_routes() {
     let lab = lab(&[]);
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/service.yaml");
-    // Another user may not enter the folders of these files.
-    lab.hub.run(&format!(
-        "cp {example} /run; touch /run/bosun; mount --bind /run/bin/bosun /run/bosun; mkdir -m 777 /run/home"
-    ));
+    // Another user may not enter the directory of this file.
+    lab.hub.run(&format!("cp {example} /run; mkdir -m 777 /run/home"));
     for user in [0, 65534] {
-        let run = "/run/bosun run /run/service.yaml";
+        let run = "bosun run /run/service.yaml";
         let output = lab.hub.run(&format!(
             "HOME=/run/home setpriv --reuid {user} --regid {user} --clear-groups {run}"
         ));

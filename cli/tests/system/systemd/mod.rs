@@ -1,0 +1,8 @@
+//! `bosun cluster` on fresh machines with systemd and the .deb, by the commands of the manual as they are printed. Each test starts up to
+//! four machines, so run them with `--test-threads 1`.
+
+mod authority;
+mod guide;
+mod mistakes;
+mod restores;
+mod site;

@@ -1,0 +1,252 @@
+//! A server and the nodes `node-1` and `node-2`, with the runtime `mixed`, and their faults.
+
+use bosun_machines::{Kind, Machine, serve_images};
+
+use crate::needs;
+
+const IMAGES: &[&str] = &["busybox", "debian", "postgres", "python", "restic", "rclone"];
+const NODES: [&str; 2] = ["node-1", "node-2"];
+const AS_NOBODY: &str = "env HOME=/var/lib/bosun setpriv --reuid nobody --regid nogroup --clear-groups";
+/// Supervisors without root have their own mount namespace, and must see later mounts.
+const PREPARE_FOR_NOBODY: &str = "mount --make-rshared /run/disk; mount --make-rshared /var/lib
+                                  echo nobody:700000:65536 | tee /etc/subuid >/etc/subgid; install -d -o nobody /var/lib/bosun";
+
+/// The user of the daemons.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum User {
+    /// Each daemon has its own machine.
+    Root,
+    /// `bosun up` runs all daemons on the laptop.
+    Nobody,
+}
+
+pub(super) struct Cluster {
+    pub(super) user: User,
+    /// Runs the commands.
+    pub(super) laptop: Machine,
+    /// The server and the nodes, for [`User::Root`].
+    machines: Vec<Machine>,
+    /// Has the registry, and stands for the internet.
+    pub(super) hub: Machine,
+    mirror: String,
+}
+
+/// Where a node's agent runs.
+pub(super) struct Node<'a> {
+    pub(super) machine: &'a Machine,
+    pub(super) data_directory: String,
+    log: String,
+}
+
+impl Cluster {
+    pub(super) fn start(user: User) -> Self {
+        let hub = needs::hub(1);
+        let program = &needs::program();
+        let connect = |(name, number)| hub.connect(name, number, Kind::Namespaces { program });
+        let machines = match user {
+            User::Root => [("server", 10), (NODES[0], 11), (NODES[1], 12)]
+                .map(connect)
+                .into(),
+            User::Nobody => Vec::new(),
+        };
+        let cluster = Self {
+            user,
+            laptop: connect(("laptop", 2)),
+            machines,
+            mirror: serve_images(&hub, IMAGES),
+            hub,
+        };
+        cluster.set_up();
+        cluster
+    }
+
+    fn set_up(&self) {
+        let mirror = format!("--registry-mirror {}", self.mirror);
+        if let Some((server, nodes)) = self.machines.split_first() {
+            server.run("bosun keys new /etc/keyring; sync");
+            let options = format!(
+                "--keys /etc/keyring --listen 0.0.0.0:7600 --advertise {}:7600",
+                server.address()
+            );
+            server.enable(
+                "server",
+                &format!("bosun server --data-dir /var/lib/bosun {options}"),
+            );
+            let invitation = server.until("bosun invite user admin --role cluster-admin --quiet");
+            self.laptop.run(&format!("echo {invitation} | bosun login"));
+            let invitation = server.run("bosun invite node --quiet");
+            for node in nodes {
+                let options = format!(
+                    "--node-name {} --runtime mixed --invitation {invitation} {mirror}",
+                    node.name()
+                );
+                node.enable(
+                    "agent",
+                    &format!("bosun agent --data-dir /var/lib/bosun {options}"),
+                );
+            }
+        } else {
+            self.laptop.run(PREPARE_FOR_NOBODY);
+            self.laptop.spawn(
+                "up",
+                &format!("{AS_NOBODY} bosun up --nodes 2 --data-dir /var/lib/bosun {mirror}"),
+            );
+        }
+        self.laptop
+            .until("bosun wait --for condition=Ready node/node-1 node/node-2");
+    }
+
+    /// Runs `bosun`, which has to succeed.
+    #[track_caller]
+    pub(super) fn bosun(&self, arguments: &str) -> String {
+        self.laptop.run(&format!("bosun {arguments}"))
+    }
+
+    /// Repeats `bosun` until it prints the text.
+    #[track_caller]
+    pub(super) fn until_it_says(&self, arguments: &str, text: &str) -> String {
+        self.laptop.until_it_says(&format!("bosun {arguments}"), text)
+    }
+
+    #[track_caller]
+    pub(super) fn apply(&self, manifest: &str) {
+        self.bosun(&format!("apply -f - <<'END'\n{manifest}\nEND"));
+    }
+
+    #[track_caller]
+    pub(super) fn apply_example(&self, file: &str) {
+        self.bosun(&format!("apply -f \"$CHECKOUT/examples/postgresql/{file}\""));
+    }
+
+    /// Deletes the claims that restores and moves have kept.
+    #[track_caller]
+    pub(super) fn delete_old_data(&self) {
+        self.bosun("delete $(bosun get pvc -o name | grep -F .old-)");
+    }
+
+    /// The machine on whose loopback address the server listens.
+    pub(super) fn server(&self) -> &Machine {
+        self.machines.first().unwrap_or(&self.laptop)
+    }
+
+    pub(super) fn node(&self, name: &str) -> Node<'_> {
+        match self.machines.iter().find(|machine| machine.name() == name) {
+            Some(machine) => Node {
+                machine,
+                data_directory: "/var/lib/bosun".to_owned(),
+                log: "/run/agent.log".to_owned(),
+            },
+            None => Node {
+                machine: &self.laptop,
+                data_directory: format!("/var/lib/bosun/machines/{name}/data"),
+                log: format!("/var/lib/bosun/machines/{name}.log"),
+            },
+        }
+    }
+
+    /// The names of the volumes whose directories are on the nodes.
+    pub(super) fn volume_directories(&self) -> Vec<String> {
+        let list = |node: Node<'_>| {
+            node.machine
+                .run(&format!("ls {}/persistent-volumes || true", node.data_directory))
+        };
+        let lists = NODES.map(|name| list(self.node(name)));
+        lists
+            .iter()
+            .flat_map(|list| list.lines())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Signals a daemon of `bosun up`, which prints their process ids.
+    fn signal_daemon(&self, name: &str, signal: &str) {
+        self.laptop.run(&format!(
+            "kill -{signal} $(awk '/# {name}/ {{ print $3 }}' /run/up.log)"
+        ));
+    }
+
+    /// A stopped `bosun up` starts no daemon again.
+    fn signal_up(&self, signal: &str) {
+        self.laptop.run(&format!("kill -{signal} $(cat /run/up.pid)"));
+    }
+
+    /// The node does not come back.
+    pub(super) fn destroy(&self, node: &str) {
+        match self.user {
+            User::Root => self.node(node).machine.power_off(),
+            User::Nobody => {
+                self.signal_up("STOP");
+                self.signal_daemon(node, "KILL");
+            }
+        }
+    }
+
+    /// Runs `work` while the server runs on, but does not answer.
+    pub(super) fn while_server_is_silent(&self, work: impl FnOnce()) {
+        match self.user {
+            User::Root => self.server().cut_link(),
+            User::Nobody => self.signal_daemon("server-1", "STOP"),
+        }
+        work();
+        match self.user {
+            User::Root => self.server().restore_link(),
+            User::Nobody => self.signal_daemon("server-1", "CONT"),
+        }
+    }
+
+    /// Kills the server, and keeps it away until the lease of a node has expired.
+    pub(super) fn outage(&self, node: &str) {
+        let node = self.node(node);
+        let expired = node.expired_leases();
+        match self.user {
+            User::Root => self.server().power_off(),
+            User::Nobody => {
+                self.signal_up("STOP");
+                self.laptop
+                    .run("pkill -KILL --full 'server .*/machines/server-1'");
+            }
+        }
+        node.until_leases_have_expired(expired + 1);
+        match self.user {
+            User::Root => self.server().power_on(),
+            User::Nobody => self.signal_up("CONT"),
+        }
+    }
+
+    /// Replaces all machines but the hub with a new, empty cluster.
+    pub(super) fn start_from_scratch(&self) {
+        for machine in self.machines.iter().chain([&self.laptop]) {
+            machine.wipe_disk();
+            machine.power_on();
+        }
+        self.set_up();
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let (Ok(objects) | Err(objects)) = self
+                .laptop
+                .try_run("timeout 10 bosun get pods,pvc,events -o wide");
+            eprintln!("{objects}");
+        }
+    }
+}
+
+impl Node<'_> {
+    fn expired_leases(&self) -> u32 {
+        let script = format!("grep -c 'no contact with the control plane' {} || true", self.log);
+        self.machine.run(&script).parse().expect("grep prints a number")
+    }
+
+    /// Waits until the agent has lost its lease so often, while it had fenced pods.
+    pub(super) fn until_leases_have_expired(&self, count: u32) {
+        bosun_machines::eventually(|| {
+            let has_expired = self.expired_leases() >= count;
+            has_expired
+                .then_some(())
+                .ok_or_else(|| "the lease has not expired".to_owned())
+        });
+    }
+}

@@ -28,6 +28,7 @@ mount -t overlay etc -o lowerdir=/etc,upperdir=/run/disk/etc,workdir=/run/disk/w
 mount --bind /run/disk/lib /var/lib
 mount --bind /run/disk/log /var/log
 mount -t tmpfs tmp /tmp
+mount -t tmpfs shm /dev/shm
 mkdir -p "$3"
 mount --no-canonicalize --rbind . "$3"
 rm -f /etc/resolv.conf /etc/docker/daemon.json

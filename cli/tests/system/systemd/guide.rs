@@ -3,11 +3,15 @@
 use bosun_machines::{Machine, patiently};
 
 use super::authority;
-use super::site::{Site, guide_commands, read};
+use super::site::{SECTIONS, Site, guide_commands, read};
 
 #[test]
-fn the_guide_is_short() {
-    assert!((1..=10).contains(&guide_commands().len()));
+fn the_guide_is_short_and_no_command_is_left_out() {
+    let commands = guide_commands();
+    assert!((1..=10).contains(&commands.len()));
+    for (section, command) in commands {
+        assert!(SECTIONS.contains(&section.as_str()), "no test runs `{command}`");
+    }
     assert!(read("examples/https-app.yaml").lines().count() <= 40);
 }
 

@@ -1,5 +1,5 @@
 //! `bosun cluster` on fresh machines with systemd and the .deb, by the commands of the manual as they are printed. Each test starts up to
-//! four machines, so run them with `--test-threads 1`.
+//! four machines, so `.ci/run` runs only two at a time.
 
 mod authority;
 mod guide;

@@ -9,6 +9,8 @@ use crate::needs;
 
 pub(super) const KEYRING: &str = "sudo cat /var/lib/bosun/server/keyring";
 pub(super) const INSTALL: &str = "curl -fsSL $RELEASE/install.sh | sudo sh";
+/// The sections of the guide that have commands.
+pub(super) const SECTIONS: [&str; 3] = ["Install Bosun", "Form the cluster", "Serve the application"];
 /// The machines have the addresses 192.0.2.1 to 192.0.2.4.
 const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
@@ -48,7 +50,7 @@ impl Site {
 
     /// Runs the commands of the guide that form the cluster.
     pub(super) fn form_cluster(&self) -> String {
-        let output = self.run_guide(&["Install Bosun", "Form the cluster"]);
+        let output = self.run_guide(&SECTIONS[..2]);
         for text in [
             "it has one server",
             "both of its two servers",
@@ -69,7 +71,7 @@ impl Site {
         let manifest = read("examples/https-app.yaml").replace("  email:", &format!("{settings}  email:"));
         self.first
             .run(&format!("cat >https-app.yaml <<'END'\n{manifest}END"));
-        let output = self.run_guide(&["Serve the application"]);
+        let output = self.run_guide(&SECTIONS[2..]);
         assert!(output.contains("Welcome to nginx"), "{output}");
         output
     }

@@ -6,12 +6,16 @@ use crate::needs;
 
 const IMAGES: &[&str] = &["busybox", "debian", "postgres", "python", "restic", "rclone"];
 const NODES: [&str; 2] = ["node-1", "node-2"];
-const AS_NOBODY: &str = "env HOME=/var/lib/bosun setpriv --reuid nobody --regid nogroup --clear-groups";
-/// Supervisors without root have their own mount namespace, and must see later mounts.
-const PREPARE_FOR_NOBODY: &str = "mount --make-rshared /run/disk; mount --make-rshared /var/lib
-                                  echo nobody:700000:65536 | tee /etc/subuid >/etc/subgid; install -d -o nobody /var/lib/bosun";
+/// From now on, `bosun` runs as nobody. Supervisors without root have their own mount namespace, and must see later mounts.
+const PREPARE_FOR_NOBODY: &str = r#"
+mount --make-rshared /run/disk; mount --make-rshared /var/lib
+echo nobody:700000:65536 | tee /etc/subuid >/etc/subgid
+install -d -o nobody /var/lib/bosun
+touch /run/bosun; mount --bind /run/bin/bosun /run/bosun; umount /run/bin/bosun
+printf '#!/bin/sh\nHOME=/var/lib/bosun exec setpriv --reuid nobody --regid nogroup --clear-groups /run/bosun "$@"' >/run/bin/bosun
+chmod +x /run/bin/bosun"#;
 
-/// The user of the daemons.
+/// The user of the daemons and of the commands.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum User {
     /// Each daemon has its own machine.
@@ -89,7 +93,7 @@ impl Cluster {
             self.laptop.run(PREPARE_FOR_NOBODY);
             self.laptop.spawn(
                 "up",
-                &format!("{AS_NOBODY} bosun up --nodes 2 --data-dir /var/lib/bosun {mirror}"),
+                &format!("bosun up --nodes 2 --data-dir /var/lib/bosun {mirror}"),
             );
         }
         self.laptop
@@ -115,7 +119,7 @@ impl Cluster {
 
     #[track_caller]
     pub(super) fn apply_example(&self, file: &str) {
-        self.bosun(&format!("apply -f \"$CHECKOUT/examples/postgresql/{file}\""));
+        self.bosun(&format!("apply -f - <\"$CHECKOUT/examples/postgresql/{file}\""));
     }
 
     /// Deletes the claims that restores and moves have kept.

@@ -89,6 +89,11 @@ pub trait Disk: Send + Sync + 'static {
         Taken::default()
     }
 
+    /// When a file was last written, in seconds since 1970. `None` where that cannot be told.
+    fn modified_seconds(&self, _file: &Path) -> Option<u64> {
+        None
+    }
+
     /// A text that tells a directory from its copies, and stays the same when the machine restarts. `None` where there is none.
     fn fingerprint(&self, _directory: &Path) -> Option<String> {
         None

@@ -1219,6 +1219,12 @@ pub struct ClaimedVolume {
     /// The claim's access modes allow many writers or none, so no other node waits for a flush of its NFS export.
     #[prost(bool, tag = "22")]
     pub is_for_many_nodes: bool,
+    /// For the label of the volume's directory (docs/design/volume-swap.md).
+    #[prost(uint64, tag = "23")]
+    pub generation: u64,
+    /// Why no container may start with the volume now, for people. Then volume is absent, so that older agents wait too.
+    #[prost(string, tag = "24")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ClaimedVolume {
     const NAME: &'static str = "ClaimedVolume";
@@ -1282,6 +1288,9 @@ pub struct VolumeRemoval {
     /// The last claim that had it. The agent keeps the directory if another one has used it since.
     #[prost(string, tag = "3")]
     pub claim_uid: ::prost::alloc::string::String,
+    /// The agent keeps a directory whose label has a higher generation. Absent from servers of 0.5.0.
+    #[prost(uint64, optional, tag = "4")]
+    pub generation: ::core::option::Option<u64>,
 }
 impl ::prost::Name for VolumeRemoval {
     const NAME: &'static str = "VolumeRemoval";
@@ -1291,6 +1300,41 @@ impl ::prost::Name for VolumeRemoval {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.node.v1.VolumeRemoval".into()
+    }
+}
+/// A directory of a PersistentVolume, as its node finds it on the disk.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeDirectory {
+    /// Of the PersistentVolume.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Where the files are.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// The last claim that has used it. The names are empty if the directory has no label.
+    #[prost(string, tag = "3")]
+    pub claim_uid: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub claim: ::prost::alloc::string::String,
+    /// The claims that had it before.
+    #[prost(string, repeated, tag = "6")]
+    pub former_claim_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "7")]
+    pub generation: u64,
+    /// False for a directory of 0.5.0, whose generation is estimated.
+    #[prost(bool, tag = "8")]
+    pub has_label: bool,
+}
+impl ::prost::Name for VolumeDirectory {
+    const NAME: &'static str = "VolumeDirectory";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.VolumeDirectory".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.VolumeDirectory".into()
     }
 }
 /// All volumes that the node holds although none of its pods needs them. Replaces the earlier list of this session.
@@ -1541,6 +1585,8 @@ pub struct NodeUsage {
         ::prost::alloc::string::String,
         u64,
     >,
+    #[prost(message, repeated, tag = "11")]
+    pub directories: ::prost::alloc::vec::Vec<VolumeDirectory>,
 }
 impl ::prost::Name for NodeUsage {
     const NAME: &'static str = "NodeUsage";
@@ -1838,6 +1884,9 @@ pub struct ReportRequest {
     pub csi_drivers: ::core::option::Option<CsiDrivers>,
     #[prost(message, repeated, tag = "13")]
     pub expanded_volumes: ::prost::alloc::vec::Vec<VolumeExpansion>,
+    /// All directories of the node, once in each session, and no later than surplus_stopped.
+    #[prost(message, repeated, tag = "14")]
+    pub directories: ::prost::alloc::vec::Vec<VolumeDirectory>,
 }
 impl ::prost::Name for ReportRequest {
     const NAME: &'static str = "ReportRequest";

@@ -7,6 +7,7 @@ mod attach_detach;
 mod attempt;
 pub mod autoscaler;
 mod availability;
+mod backup_conversion;
 mod controller;
 pub mod cron_job;
 pub mod daemon_set;
@@ -46,6 +47,7 @@ pub use controller::Controller;
 pub static CONTROLLERS: &[&dyn Controller] = &[
     &attach_detach::AttachDetachController,
     &autoscaler::AutoscalerController,
+    &backup_conversion::BackupConversionController,
     &cron_job::CronJobController,
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,

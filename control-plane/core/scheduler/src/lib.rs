@@ -19,6 +19,7 @@ mod budgets;
 mod candidate;
 mod candidates;
 mod chunks;
+mod data_placement;
 mod domains;
 mod dominant_share;
 mod fair_queue;
@@ -57,6 +58,7 @@ use bosun_proto::{Key, Kind, Resource};
 
 pub use batch::decisions::BATCH_PLANS_MAX;
 pub use batch::prefetch::prefetch_nodes;
+pub use data_placement::DataPlacement;
 pub use filters::selects;
 pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
 pub use suitable_nodes::SuitableNodes;

@@ -168,6 +168,7 @@ impl AgentMessage for ReportRequest {
             csi_drivers: _,
             expanded_volumes: _,
             released_volumes: _,
+            directories: _,
             // Every node serves every Service and NetworkPolicy.
             network_warnings: _,
         } = self;

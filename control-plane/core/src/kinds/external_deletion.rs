@@ -31,7 +31,7 @@ pub fn breaks_promise(volume: &PersistentVolume) -> bool {
 }
 
 /// Records that the volume's policy is meant.
-pub(super) fn mark(volume: &mut PersistentVolume) {
+pub(crate) fn mark(volume: &mut PersistentVolume) {
     if applies(volume) {
         volume
             .metadata_mut()

@@ -23,6 +23,8 @@ pub const FINALIZER: &str = "kubernetes";
 pub const PRIORITY_SCOPE_ANNOTATION: &str = "bosun.dev/priority-scope";
 /// The annotation by which a namespace gets a larger share of the cluster.
 pub const WEIGHT_ANNOTATION: &str = "bosun.dev/weight";
+/// The annotation of the settings' namespace with the lines of history that restores have begun, the oldest first.
+pub(crate) const LINES_ANNOTATION: &str = "bosun.dev/lines";
 /// The highest weight.
 const WEIGHT_MAX: u16 = 1_000;
 
@@ -132,7 +134,7 @@ fn check_priority_scope(check: &mut Check, namespace: &Namespace) {
 /// The annotations that only the leader writes.
 fn leader_annotations(namespace: &Namespace) -> &'static [&'static str] {
     if namespace.metadata().name == SETTINGS_NAMESPACE {
-        &[POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION]
+        &[POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, LINES_ANNOTATION]
     } else {
         &[]
     }

@@ -1,6 +1,6 @@
 //! PersistentVolumeClaims: defaults, checks, columns.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus};
@@ -30,6 +30,10 @@ pub mod phase {
 pub const PROTECTION: &str = "kubernetes.io/pvc-protection";
 /// The annotation by which an incoming claim asks for the maintenance of the claim with this uid.
 pub const REPLACES: &str = "bosun.dev/replaces";
+/// The annotation of an incoming claim with the command that has created it.
+pub const COMMAND: &str = "bosun.dev/command";
+/// The annotation of an incoming claim that comes from a backup of the cluster.
+const RESTORED: &str = "bosun.dev/restored";
 /// Names the StorageClass in manifests that are older than the field. Source: Kubernetes.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
@@ -194,6 +198,16 @@ pub fn status(claim: &PersistentVolumeClaim) -> &PersistentVolumeClaimStatus {
     claim.status.as_ref().unwrap_or(&NO_STATUS)
 }
 
+/// The spec of a claim that gets an empty volume of the same kind.
+pub fn spec_for_copy(claim: &PersistentVolumeClaim) -> PersistentVolumeClaimSpec {
+    PersistentVolumeClaimSpec {
+        volume_name: String::new(),
+        data_source: None,
+        data_source_ref: None,
+        ..spec(claim).clone()
+    }
+}
+
 /// How much it asks for.
 pub fn requested(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     storage_in(spec(claim))
@@ -207,6 +221,19 @@ pub fn requested_bytes(claim: &PersistentVolumeClaim) -> i64 {
 /// How much it has got, in bytes.
 fn granted_bytes(claim: &PersistentVolumeClaim) -> i64 {
     status(claim).capacity.get(STORAGE).map_or(0, Quantity::value)
+}
+
+/// Marks an incoming claim of a restored state. The lost cluster may have finished or undone its command since.
+pub(crate) fn mark_restored(claim: &mut Arc<PersistentVolumeClaim>) {
+    if claim.metadata().annotations.contains_key(COMMAND) {
+        let annotations = &mut Arc::make_mut(claim).metadata_mut().annotations;
+        annotations.insert(RESTORED.into(), "true".into());
+    }
+}
+
+/// Whether it is an incoming claim of a restored state.
+pub fn is_restored(claim: &PersistentVolumeClaim) -> bool {
+    claim.metadata().annotations.contains_key(RESTORED)
 }
 
 /// Whether it has a volume, and asks for a larger one.

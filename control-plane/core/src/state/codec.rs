@@ -40,7 +40,8 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// CSINodes and VolumeAttachments.
 /// Tokens have a public key, and may end with a Secret.
 /// New pods have the volume of their token, which servers must not pass to agents.
-pub const ENTRY_FORMAT: u32 = 8;
+/// 9: directories have generations, which claims can adopt. The servers supply the script of volume backups.
+pub const ENTRY_FORMAT: u32 = 9;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;

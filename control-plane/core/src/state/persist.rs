@@ -14,6 +14,7 @@ use super::requests::CompletedRequest;
 use super::snapshot::{Snapshot, at_version};
 use super::write::version_of;
 use crate::kinds::node::unknown_pods;
+use crate::kinds::persistent_volume_claim;
 
 /// The longest possible message. A larger length is damaged.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -79,7 +80,7 @@ impl Snapshot {
 
     /// The same for a cluster that begins with these bytes as its backup. All versions are higher than any that the lost cluster
     /// has given out. So its clients list again, and take no object for an older one. Attempt numbers keep growing, and no uid
-    /// that follows from a version is used again. Nodes get the condition of [`unknown_pods`].
+    /// that follows from a version is used again. Nodes get the condition of [`unknown_pods`], and incoming claims a mark.
     pub fn decode_backup(bytes: &mut dyn Read) -> Result<Self, DamagedSnapshot> {
         Self::decode_skipping(bytes, VERSIONS_SKIPPED)
     }
@@ -104,8 +105,10 @@ impl Snapshot {
             if skipped > 0 {
                 let version = version_of(&object).saturating_add(skipped);
                 object = at_version(object, version);
-                if let Object::Node(node) = &mut object {
-                    unknown_pods::set(Arc::make_mut(node));
+                match &mut object {
+                    Object::Node(node) => unknown_pods::set(Arc::make_mut(node)),
+                    Object::PersistentVolumeClaim(claim) => persistent_volume_claim::mark_restored(claim),
+                    _ => {}
                 }
             }
             state.restore(object);

@@ -13,12 +13,14 @@ use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::volumes::{LOCAL_PROVISIONER, PROVISIONED_BY};
 use bosun_proto::{Kind, Object, Resource};
 
+use super::backups;
+use super::generations::{self, Generation};
 use crate::kinds::persistent_volume::{self, HOSTNAME_LABEL, STORAGE};
-use crate::kinds::persistent_volume_claim;
+use crate::kinds::{external_deletion, persistent_volume_claim};
 use crate::state::Write;
 
 /// The annotation by which the old directory of a swap keeps its owner. An agent hears of another claim only when a pod uses that claim.
-const DIRECTORY_OWNER: &str = "bosun.dev/directory-owner";
+pub const DIRECTORY_OWNER: &str = "bosun.dev/directory-owner";
 /// Marks a bound claim, for programs that read it instead of the phase.
 const BIND_COMPLETED: &str = "pv.kubernetes.io/bind-completed";
 /// Marks a claim or volume whose author has not named the other one.
@@ -37,6 +39,14 @@ pub(super) fn take(volume: &Arc<PersistentVolume>, claim: &PersistentVolumeClaim
         let annotations = &mut taken.metadata_mut().annotations;
         annotations.remove(DIRECTORY_OWNER);
         annotations.insert(BOUND_BY_CONTROLLER.into(), "yes".into());
+    }
+    if backups::is_provisioned_for_backup(volume, claim) {
+        // With a class that retains, each nightly backup would leave a disk behind.
+        taken
+            .spec
+            .get_or_insert_default()
+            .persistent_volume_reclaim_policy = persistent_volume::DELETE.into();
+        external_deletion::mark(&mut taken);
     }
     taken.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
     set_phase(&mut taken, persistent_volume::phase::BOUND, now);
@@ -73,6 +83,7 @@ pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
 /// The old volume of a swap, reserved for the claim that keeps it.
 pub fn hand_over(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> PersistentVolume {
     let mut given = volume.clone();
+    generations::forget_newer(&mut given);
     given.spec.get_or_insert_default().claim_ref = Some(reference_to(claim));
     if persistent_volume::is_provisioned(volume) {
         let owner = directory_owner(volume).to_owned();
@@ -151,6 +162,43 @@ pub(super) fn new_volume(
     };
     set_phase(&mut volume, persistent_volume::phase::BOUND, now);
     volume
+}
+
+/// The volume of a claim for a directory that exists. It retains its data until the caller chooses another policy.
+pub fn found_volume(
+    claim: &PersistentVolumeClaim,
+    found: &Generation,
+    node: &Node,
+    now: Time,
+) -> PersistentVolume {
+    let name = persistent_volume_claim::spec(claim)
+        .storage_class_name
+        .clone()
+        .unwrap_or_default();
+    let class = StorageClass {
+        metadata: Some(ObjectMeta {
+            name,
+            ..ObjectMeta::default()
+        }),
+        reclaim_policy: Some(persistent_volume::RETAIN.into()),
+        ..StorageClass::default()
+    };
+    let mut volume = new_volume(claim, &class, node, now);
+    volume.metadata_mut().name.clone_from(&found.directory);
+    // With a path, the agent does not create an empty directory if this one has vanished.
+    set_path(&mut volume, &found.path);
+    generations::set(&mut volume, found.number);
+    volume
+}
+
+/// Records where the directory of a volume is.
+pub(crate) fn set_path(volume: &mut PersistentVolume, path: &str) {
+    let source = volume
+        .spec
+        .get_or_insert_default()
+        .persistent_volume_source
+        .get_or_insert_default();
+    path.clone_into(&mut source.local.get_or_insert_default().path);
 }
 
 /// By its name, which decides, and by the label, which `kubectl describe` shows.

@@ -9,7 +9,8 @@ use bosun_proto::node::NodeUsage;
 use bosun_proto::{Resource, Time};
 use serde::{Deserialize, Serialize};
 
-use super::clones;
+use super::generations::{self, Generation};
+use super::{backups, clones};
 use crate::kinds::{cron_job, persistent_volume, persistent_volume_claim};
 use crate::state::Snapshot;
 
@@ -36,6 +37,12 @@ pub struct ClaimFacts {
     pub backup_cron_job: Option<String>,
     /// When the latest backup has ended.
     pub last_backup_time: Option<Time>,
+    /// That backup has read files that could change meanwhile.
+    pub last_backup_is_live: bool,
+    /// The same for the next backups of that CronJob.
+    pub next_backup_is_live: bool,
+    /// A directory with later data than the claim's volume.
+    pub newer_generation: Option<Generation>,
 }
 
 impl ClaimFacts {
@@ -63,6 +70,9 @@ impl ClaimFacts {
                 backup_cron_job: backup.map(|backup| backup.metadata().name.clone()),
                 // An older backup has the data of an earlier claim with this name.
                 last_backup_time: succeeded.filter(|time| Some(*time) >= metadata.creation_timestamp),
+                last_backup_is_live: backup.is_some_and(|backup| backups::was_live(snapshot, backup, volume)),
+                next_backup_is_live: backup.is_some_and(|backup| backups::will_be_live(backup, volume)),
+                newer_generation: generations::newer(volume),
             })
         };
         let claims = snapshot.all::<PersistentVolumeClaim>(namespace);

@@ -9,6 +9,7 @@ use bosun_proto::node::CloneOrder;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::classes::class_of;
+use super::generations;
 use super::matching::{gets_volume_with_pod, suitable_volumes};
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::{Change, Snapshot};
@@ -82,6 +83,9 @@ pub(super) fn obstacle(
             "it has no StorageClass that creates such volumes; see `bosun get storageclasses`".into(),
         );
     }
+    if let Some(newer) = generations::newer(volume) {
+        return Some(newer.explain(claim));
+    }
     let mut clone = claim.clone();
     if is_local {
         // A local clone may request less than its source.
@@ -129,6 +133,16 @@ pub fn order(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> Option
         freeze_seconds: freeze_seconds(claim).unwrap_or(FREEZE_SECONDS_DEFAULT),
         failure: failure.unwrap_or_default(),
     })
+}
+
+/// The volume from which this one has yet to be copied.
+pub fn pending_source(volume: &PersistentVolume) -> Option<Key> {
+    let name = volume
+        .metadata()
+        .annotations
+        .get(CLONE_OF)
+        .filter(|_| !has_directory(volume))?;
+    Some(Key::new(Kind::PersistentVolume, "", name))
 }
 
 /// The clones without a volume whose source has got its data by this change.

@@ -6,13 +6,18 @@ use std::sync::Arc;
 use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod};
 use bosun_proto::{Key, Resource};
 
+use crate::kinds::persistent_volume_claim::COMMAND;
 use crate::kinds::{is_controlled_by, persistent_volume_claim, pod};
 use crate::state::Snapshot;
 
 /// Ends the name of an incoming claim, and of the pod that fills it.
 pub const INCOMING_SUFFIX: &str = ".incoming";
-/// The annotation of an incoming claim with the command that has created it.
-pub const COMMAND: &str = "bosun.dev/command";
+/// The annotation by which a command asks the controller to set the [`DEADLINE`] of its incoming claim. The controller removes it.
+pub const RENEW: &str = "bosun.dev/renew";
+/// The annotation of an incoming claim with the time at which the controller undoes its command.
+pub const DEADLINE: &str = "bosun.dev/deadline";
+/// How far ahead the controller sets a deadline.
+pub const DEADLINE_SECONDS: i64 = 120;
 /// The type of the condition that a claim has during its maintenance.
 pub const MAINTENANCE: &str = "Maintenance";
 
@@ -24,6 +29,8 @@ pub mod reason {
     pub const COPYING: &str = "WaitingForCopy";
     /// The claim cannot take the new volume.
     pub const REFUSED: &str = "SwapRefused";
+    /// The command comes from a backup of the cluster, and waits for a person.
+    pub const RESTORED: &str = "ClusterRestored";
 }
 
 /// The key of the incoming claim of a claim.
@@ -32,9 +39,9 @@ pub fn incoming_key(claim: &Key) -> Key {
     Key::new(claim.kind, &claim.namespace, &name)
 }
 
-/// The name of the claim that keeps the old volume after the swap.
-pub fn old_claim_name(claim: &str, incoming: &PersistentVolumeClaim) -> String {
-    format!("{claim}.old-{:.8}", incoming.metadata().uid)
+/// The name of the claim that keeps the old volume. `cause` is the incoming claim of a swap, or the old volume of an adoption.
+pub fn old_claim_name(claim: &str, cause: &impl Resource) -> String {
+    format!("{claim}.old-{:.8}", cause.metadata().uid)
 }
 
 /// The condition of a claim that is under maintenance.

@@ -1,20 +1,24 @@
 //! Which volume a PersistentVolumeClaim gets, what the claims of a pod mean for its node, and when data may be deleted. Pure, for
 //! the scheduler, for admission and for the controller of volumes. docs/use/volumes.md says why no data is deleted by mistake.
 
+pub mod backups;
 mod binding;
 mod claim_facts;
 mod classes;
 pub mod clones;
 pub mod csi;
 pub mod ephemeral;
+pub mod generations;
 mod handover;
 pub mod holders;
+pub mod lines;
 pub mod maintenance;
 mod matching;
 mod origins;
 mod pod_volumes;
 pub mod provisioning;
 mod removal;
+mod unclaimed;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -25,10 +29,13 @@ use bosun_proto::scalars::Quantity;
 use crate::kinds::{node, persistent_volume};
 use crate::state::Snapshot;
 
+pub use binding::DIRECTORY_OWNER;
 pub use binding::bind;
 pub use binding::directory_owner;
+pub use binding::found_volume;
 pub use binding::hand_over;
 pub use binding::reference_to;
+pub(crate) use binding::set_path;
 pub use binding::set_phase;
 pub use binding::with_volume;
 pub use claim_facts::{BACKUP_OF, ClaimFacts};
@@ -43,6 +50,7 @@ pub use matching::why_unbound;
 pub use pod_volumes::ClaimOnNode;
 pub use pod_volumes::PodVolumes;
 pub use removal::{removal, removals};
+pub use unclaimed::UnclaimedDirectory;
 
 /// The resource by which a node says how much its disk holds.
 const DISK: &str = "ephemeral-storage";

@@ -14,6 +14,7 @@ use super::binding::{new_volume, take, with_volume};
 use super::classes::class_of;
 use super::csi::{DriverSlots, Slot};
 use super::ephemeral;
+use super::generations;
 use super::handover::{Handover, other_user, used_by};
 use super::holders::AllowedNodes;
 use super::maintenance;
@@ -27,9 +28,10 @@ use crate::kinds::{node, persistent_volume, persistent_volume_claim, pod, storag
 use crate::state::{Snapshot, Write};
 
 /// What a user can do if the node with the data may never come back.
-const WITHOUT_DATA: &str = "To go on without the data, delete the claim and create it again.";
-const WITHOUT_NODE: &str = "To go on without the data, make sure that the machine is off, say so with `bosun declare-off`, and then \
-                            delete the claim and create it again.";
+const WITHOUT_DATA: &str = "If the claim has a backup, use `bosun volume restore`. To go on without the data, delete the claim and \
+                            create it again.";
+const WITHOUT_NODE: &str = "If the machine is lost, make sure that it is off, say so with `bosun declare-off`, and use `bosun volume \
+                            restore`. To go on without the data instead, delete the claim and create it again.";
 
 /// The claims of a pod, and the volumes that they have or can get.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -103,6 +105,7 @@ impl PodVolumes {
         let Some(claim) = snapshot.find_key::<PersistentVolumeClaim>(key) else {
             return why_missed(snapshot, pod, name).map_or(Ok(()), Err);
         };
+        generations::check(snapshot, claim)?;
         maintenance::check(snapshot, claim, pod)?;
         self.origins.add(snapshot, pod, claim)?;
         if claim.metadata().deletion_timestamp.is_some() {
@@ -395,7 +398,7 @@ impl PodVolumes {
                 None => ("does not exist", WITHOUT_DATA),
                 Some(node) if !node::is_ready(node) => ("is not ready", WITHOUT_NODE),
                 Some(node) if node::spec(node).unschedulable => {
-                    ("is cordoned", "The pod starts when the node is uncordoned.")
+                    ("is cordoned", "Uncordon the node, or take the data elsewhere with `bosun volume move`.")
                 }
                 Some(_) => return None,
             };

@@ -292,6 +292,19 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "backup-conversion-controller",
+        creates: &[],
+        removes: Some(&[]),
+        changes: &[(
+            Some(Kind::CronJob),
+            &[
+                "spec.jobTemplate.spec.template.spec.containers",
+                "metadata.generation",
+            ],
+        )],
+        counts: false,
+    },
+    Rights {
         component: "attachdetach-controller",
         creates: &[Kind::VolumeAttachment],
         removes: Some(&[Kind::VolumeAttachment]),
@@ -321,10 +334,13 @@ const RIGHTS: &[Rights] = &[
                     "metadata.annotations.volume.beta.kubernetes.io/storage-provisioner",
                 ],
             ),
-            // It keeps data that its policy would delete, never the reverse.
+            // It keeps data that its policy would delete, and does the reverse only for the clone of a backup.
             (
                 Some(Kind::PersistentVolume),
-                &["spec.persistentVolumeReclaimPolicy"],
+                &[
+                    "spec.persistentVolumeReclaimPolicy",
+                    "metadata.annotations.bosun.dev/deleted-by-provisioner",
+                ],
             ),
             (Some(Kind::PersistentVolume), ENDING),
             (
@@ -337,7 +353,7 @@ const RIGHTS: &[Rights] = &[
     },
     Rights {
         component: "volume-swap-controller",
-        creates: &[Kind::PersistentVolumeClaim],
+        creates: &[Kind::PersistentVolume, Kind::PersistentVolumeClaim],
         removes: Some(&[Kind::PersistentVolumeClaim, Kind::Pod]),
         changes: &[
             (None, BINDING),
@@ -345,10 +361,22 @@ const RIGHTS: &[Rights] = &[
                 Some(Kind::PersistentVolume),
                 &[
                     "metadata.annotations.bosun.dev/directory-owner",
+                    "metadata.annotations.bosun.dev/generation",
+                    "metadata.annotations.bosun.dev/newer-generation",
                     "spec.claimRef",
                     "spec.persistentVolumeReclaimPolicy",
+                    "status",
                 ],
             ),
+            (
+                Some(Kind::PersistentVolumeClaim),
+                &[
+                    "metadata.annotations.bosun.dev/adopt",
+                    "metadata.annotations.bosun.dev/deadline",
+                    "metadata.annotations.bosun.dev/renew",
+                ],
+            ),
+            (Some(Kind::PersistentVolumeClaim), ENDING),
             (
                 Some(Kind::PersistentVolumeClaim),
                 &["status", "spec.volumeName", "spec.storageClassName"],

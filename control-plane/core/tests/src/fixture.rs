@@ -97,9 +97,20 @@ impl Fixture {
 
     /// Goes on as a server that has read the state from its disk.
     pub(crate) fn restart_server(&mut self) {
+        self.machine = Machine::new(Snapshot::decode(&mut self.backup().as_slice()).unwrap());
+        self.change_leader();
+    }
+
+    /// The bytes of the current state.
+    pub(crate) fn backup(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         encode_snapshot(&self.snapshot(), &mut bytes).unwrap();
-        self.machine = Machine::new(Snapshot::decode(&mut bytes.as_slice()).unwrap());
+        bytes
+    }
+
+    /// Goes on as a cluster that has begun with this backup.
+    pub(crate) fn restore(&mut self, mut backup: &[u8]) {
+        self.machine = Machine::new(Snapshot::decode_backup(&mut backup).unwrap());
         self.change_leader();
     }
 

@@ -13,6 +13,7 @@ use std::{fmt, io};
 use bosun_controllers::cron_job;
 use bosun_core::cron::TimeZones;
 use bosun_core::state::{Snapshot, encode_snapshot};
+use bosun_core::volumes::lines;
 use bosun_host::{Host, Listener};
 use bosun_proto::api;
 use bosun_raft::{LogEnd, Member, RaftSettings, ServerAddress, StateMachine, begin_alone, replay_all};
@@ -211,6 +212,8 @@ async fn leave(
         return Ok(identity);
     }
 
+    let cluster_id = host.entropy.uuid().to_string();
+    let state = lines::begin(&state, &cluster_id);
     let writing = host.clone();
     let write = move || {
         begin_alone(
@@ -225,7 +228,7 @@ async fn leave(
         .map_err(|error| failed(&error))?
         .map_err(|error| failed(&error))?;
     let identity = ServerIdentity {
-        cluster_id: host.entropy.uuid().to_string(),
+        cluster_id,
         stage: Stage::Member,
         left_cluster: Some(left),
         ..identity

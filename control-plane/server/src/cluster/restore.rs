@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bosun_core::state::encode_snapshot;
+use bosun_core::volumes::lines;
 use bosun_host::{DataDirectory, Disk, Host, OpenMode};
 use bosun_identity::Keyring;
 use bosun_raft::{RaftSettings, create_with_state};
@@ -178,6 +179,7 @@ async fn fill(
         state,
         ..
     } = backup;
+    let state = lines::begin(&state, &identity.cluster_id);
     let data_keys = keyring.as_ref().map(|keyring| keyring.data_keys.clone());
     let data_keys = data_keys.unwrap_or_default();
     if let Some(keyring) = keyring {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::kinds::{persistent_volume_claim, pod};
 use bosun_core::state::Snapshot;
-use bosun_core::volumes::{clones, csi, directory_owner};
+use bosun_core::volumes::{clones, csi, directory_owner, generations};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{ClaimedVolume, Settings};
 use bosun_proto::{Key, Kind};
@@ -20,16 +20,18 @@ struct Sent {
     claim_version: u64,
     /// Its volume, if it names one, and the version of that.
     volume: Option<(Key, u64)>,
-    /// The other objects that a CSI volume depends on, with their versions.
-    of_driver: Vec<(Key, u64)>,
+    /// The other objects that a CSI volume or a clone depends on, with their versions.
+    inputs: Vec<(Key, u64)>,
+    /// Why no container may start with the volume.
+    obstacle: Option<String>,
 }
 
 impl SentVolumes {
     /// The objects of which the agent has to get every version.
     pub(super) fn objects(&self) -> impl Iterator<Item = &Key> {
         let volumes = self.0.values().filter_map(|sent| sent.volume.as_ref());
-        let of_drivers = self.0.values().flat_map(|sent| &sent.of_driver);
-        self.0.keys().chain(volumes.chain(of_drivers).map(|(key, _)| key))
+        let inputs = self.0.values().flat_map(|sent| &sent.inputs);
+        self.0.keys().chain(volumes.chain(inputs).map(|(key, _)| key))
     }
 
     /// The claims that the node's pods name and that the agent does not have as they are. Marks them as sent.
@@ -43,9 +45,11 @@ impl SentVolumes {
             let name = claim.map_or("", |claim| &persistent_volume_claim::spec(claim).volume_name);
             let volume = (!name.is_empty()).then(|| Key::new(Kind::PersistentVolume, "", name));
             let stored = snapshot.find::<PersistentVolume>("", name);
-            let inputs = stored
-                .into_iter()
-                .flat_map(|stored| csi::inputs(snapshot, stored, node));
+            let inputs = stored.into_iter().flat_map(|stored| {
+                csi::inputs(snapshot, stored, node)
+                    .into_iter()
+                    .chain(clones::pending_source(stored))
+            });
             let with_version = |key: Key| {
                 let version = snapshot.version_of(&key);
                 (key, version)
@@ -53,11 +57,18 @@ impl SentVolumes {
             let sent = Sent {
                 claim_version: snapshot.version_of(&key),
                 volume: volume.map(with_version),
-                of_driver: inputs.map(with_version).collect(),
+                inputs: inputs.map(with_version).collect(),
+                obstacle: claim
+                    .zip(stored)
+                    .and_then(|(claim, stored)| generations::obstacle(snapshot, claim, stored)),
             };
             if self.0.get(&key) != Some(&sent) {
-                let claim = claim.filter(|claim| persistent_volume_claim::is_bound(claim));
-                claimed_volumes.push(claimed_volume(snapshot, &key, claim.map(AsRef::as_ref), node));
+                let claim =
+                    claim.filter(|claim| persistent_volume_claim::is_bound(claim) && sent.obstacle.is_none());
+                claimed_volumes.push(ClaimedVolume {
+                    obstacle: sent.obstacle.clone().unwrap_or_default(),
+                    ..claimed_volume(snapshot, &key, claim.map(AsRef::as_ref), node)
+                });
                 self.0.insert(key, sent);
             }
         }
@@ -90,5 +101,7 @@ fn claimed_volume(
             .zip(volume)
             .and_then(|(claim, volume)| csi::for_agent(snapshot, claim, volume, node)),
         is_for_many_nodes: claim.is_some_and(|claim| !persistent_volume_claim::has_single_writer(claim)),
+        generation: volume.map_or(0, |volume| generations::of(volume)),
+        obstacle: String::new(),
     }
 }

@@ -79,6 +79,12 @@ pub(super) async fn process(
         let plan = |snapshot: &Snapshot| csi_report::expansion(snapshot, node, report);
         carry_out(replica, node, &about, &check_session, plan).await?;
     }
+    // Before the end of the node's condition lets pods start.
+    for directory in &request.directories {
+        let about = Key::new(Kind::PersistentVolume, "", &directory.name);
+        let plan = |snapshot: &Snapshot| volume_report::directory(snapshot, node, directory, replica.now());
+        carry_out(replica, node, &about, &check_session, plan).await?;
+    }
     if request.surplus_stopped {
         let decide = |snapshot: &Snapshot| (node_pressure::surplus_stopped(snapshot, node), ());
         let too_fast = || format!("node {node} changes too fast to update its conditions");

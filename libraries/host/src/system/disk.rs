@@ -111,6 +111,10 @@ impl Disk for SystemDisk {
         Ok(Box::new(SystemLock { _file: file }))
     }
 
+    fn modified_seconds(&self, file: &Path) -> Option<u64> {
+        u64::try_from(fs::metadata(file).ok()?.mtime()).ok()
+    }
+
     fn taken(&self, directory: &Path) -> Taken {
         let Ok(root) = fs::symlink_metadata(directory) else {
             return Taken::default();

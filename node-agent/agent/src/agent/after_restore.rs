@@ -16,6 +16,8 @@ pub(super) struct AfterRestore {
     /// The latest full set has said `after_restore`.
     pub(super) kills_paused: bool,
     is_report_due: bool,
+    /// The outbox has got the node's directories in this session.
+    pub(super) has_listed_directories: bool,
     /// Containers without a pod that were killed, and have not ended yet.
     pub(super) dying: BTreeSet<ContainerId>,
 }
@@ -30,7 +32,10 @@ impl AfterRestore {
     pub(super) fn take_report(&mut self, pods: &Pods) -> bool {
         let is_left =
             |record: &PodRecord| record.is_paused() || (is_removed(record) && is_fenced(&record.pod));
-        let is_due = self.is_report_due && self.dying.is_empty() && !pods.records.values().any(is_left);
+        let is_due = self.is_report_due
+            && self.has_listed_directories
+            && self.dying.is_empty()
+            && !pods.records.values().any(is_left);
         self.is_report_due &= !is_due;
         is_due
     }

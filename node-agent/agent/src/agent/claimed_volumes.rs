@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
-use bosun_proto::node::{ClaimedVolume, Settings, VolumeRemoval, VolumeReport};
+use bosun_proto::node::{ClaimedVolume, Settings, VolumeDirectory, VolumeRemoval, VolumeReport};
 use bosun_runtime::{HostPathKind, MountSource, Runtime};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -42,6 +42,11 @@ pub(super) enum DirectoryResult {
         claim: ClaimName,
         wanted: WantedDirectory,
         files: Result<PathBuf, String>,
+    },
+    /// All directories of the node, for this session.
+    Listed {
+        session: u64,
+        directories: Vec<VolumeDirectory>,
     },
     /// The path of the files of the running clone, or why it has failed.
     Cloned(Result<String, String>),
@@ -115,6 +120,28 @@ impl ClaimedVolumes {
             task.abort();
         }
         self.removals.clear();
+    }
+
+    /// Lists the directories for a session.
+    pub(super) fn list(&self, session: u64, tasks: &mut JoinSet<()>) {
+        let host = self.host.clone();
+        let directories = Arc::clone(&self.directories);
+        let results = self.results_sender.clone();
+        bosun_host::spawn_in(tasks, async move {
+            let directories = loop {
+                let directories = Arc::clone(&directories);
+                match host.workers.run(WORKER, move || directories.list()).await {
+                    Ok(listed) => break listed,
+                    Err(error) => tracing::warn!(%error, "cannot list the directories of volumes; retrying"),
+                }
+                sleep(RETRY_AFTER).await;
+            };
+            drop(
+                results
+                    .send(DirectoryResult::Listed { session, directories })
+                    .await,
+            );
+        });
     }
 
     fn provide(&mut self, claim: ClaimName, wanted: WantedDirectory, tasks: &mut JoinSet<()>) {
@@ -251,6 +278,13 @@ impl<R: Runtime> Agent<R> {
         match result {
             DirectoryResult::Provided { claim, wanted, files } => {
                 self.handle_provided(&claim, &wanted, files)
+            }
+            DirectoryResult::Listed { session, directories } => {
+                if session == self.session {
+                    self.outbox.put_directories(directories);
+                    self.after_restore.has_listed_directories = true;
+                }
+                BTreeSet::new()
             }
             DirectoryResult::Cloned(files) => self.handle_cloned(files),
             DirectoryResult::Exported { export, mounted } => {

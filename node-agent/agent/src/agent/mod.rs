@@ -249,6 +249,8 @@ impl<R: Runtime> Agent<R> {
                 self.fencing.opened();
                 self.node.settings.session_opened();
                 self.claimed_volumes.session_opened();
+                self.after_restore.has_listed_directories = false;
+                self.claimed_volumes.list(number, &mut self.request_tasks);
                 self.forget_release_orders();
                 self.report_csi_drivers();
                 self.pods.session_opened();

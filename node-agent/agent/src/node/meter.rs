@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::gauge::Gauge;
 use super::volume_meter::volume_meter;
 use crate::session::Measured;
+use crate::volumes::directories::VolumeDirectories;
 
 /// How often to measure. Source: the metrics server of Kubernetes.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -45,6 +46,7 @@ pub(crate) fn meter<R: Runtime>(
     gauge: Gauge,
 ) -> (Measured, ContainerUsages) {
     let volume_bytes = volume_meter(tasks, host.clone(), data_directory);
+    let directories = Arc::new(VolumeDirectories::new(&host, data_directory));
     let (sender, measured) = watch::channel(None);
     let (usages_sender, usages) = watch::channel(BTreeMap::new());
     bosun_host::spawn_in(tasks, async move {
@@ -56,6 +58,9 @@ pub(crate) fn meter<R: Runtime>(
                     let mut usage = difference(last, &next);
                     usage.memory_bytes = gauge.memory().map_or(0, |it| it.total.saturating_sub(it.free));
                     usage.volume_bytes.clone_from(&volume_bytes.borrow());
+                    let directories = Arc::clone(&directories);
+                    let listed = host.workers.run("bosun-disk", move || directories.list()).await;
+                    usage.directories = listed.unwrap_or_default();
                     usage.time = Some(host.clock.wall().into());
                     sender.send_replace(Some(Arc::new(usage)));
                 }

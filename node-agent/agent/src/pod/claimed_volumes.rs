@@ -44,6 +44,9 @@ pub(crate) enum VolumeData {
 /// Where the data of a claim is, by what the servers say.
 pub(crate) fn locate(claimed: &ClaimedVolume) -> VolumeData {
     let claim = &claimed.claim;
+    if !claimed.obstacle.is_empty() {
+        return VolumeData::Missing(claimed.obstacle.clone());
+    }
     let Some(volume) = &claimed.volume else {
         return VolumeData::Missing(format!(
             "PersistentVolumeClaim {claim:?} does not exist or has no volume"
@@ -58,6 +61,9 @@ pub(crate) fn locate(claimed: &ClaimedVolume) -> VolumeData {
                 name: name.clone(),
                 uid: volume.metadata().uid.clone(),
                 claim_uid: claimed.claim_uid.clone(),
+                namespace: claimed.namespace.clone(),
+                claim: claim.clone(),
+                generation: claimed.generation,
                 known_path: local.path,
             })
         } else {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use bosun_proto::core_v1::{ContainerStatus, NodeCondition};
 use bosun_proto::node::{
-    CsiDrivers, EventReport, NetworkWarning, PodReport, ReleasedVolume, VolumeExpansion, VolumeReport,
+    CsiDrivers, EventReport, NetworkWarning, PodReport, ReleasedVolume, VolumeDirectory, VolumeExpansion,
+    VolumeReport,
 };
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
@@ -59,6 +60,7 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<EventReport>,
     pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) volumes: BTreeMap<String, VolumeReport>,
+    pub(crate) directories: Vec<VolumeDirectory>,
     pub(crate) released_volumes: Vec<ReleasedVolume>,
     pub(crate) csi_drivers: Option<CsiDrivers>,
     pub(crate) expansions: BTreeMap<String, VolumeExpansion>,
@@ -72,6 +74,7 @@ impl Batch {
             && self.events.is_empty()
             && self.conditions.is_empty()
             && self.volumes.is_empty()
+            && self.directories.is_empty()
             && self.released_volumes.is_empty()
             && self.csi_drivers.is_none()
             && self.expansions.is_empty()
@@ -129,6 +132,11 @@ impl Outbox {
     /// Adds what has become of the directory of a volume. It is sent at once, because containers may wait for the answer.
     pub(crate) fn put_volume(&self, report: VolumeReport) {
         self.change(|waiting| drop(waiting.volumes.insert(report.name.clone(), report)));
+    }
+
+    /// Adds the latest list of all directories. It is sent at once, because the pods of a restored cluster wait for it.
+    pub(crate) fn put_directories(&self, directories: Vec<VolumeDirectory>) {
+        self.change(|waiting| waiting.directories = directories);
     }
 
     /// Adds the answer to an order to release a volume. It is sent at once, because a pod on another node may wait for it.
@@ -223,6 +231,7 @@ struct Waiting {
     conditions: Vec<NodeCondition>,
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
+    directories: Vec<VolumeDirectory>,
     released_volumes: Vec<ReleasedVolume>,
     csi_drivers: Option<CsiDrivers>,
     /// By the name of the volume.
@@ -273,7 +282,7 @@ impl Waiting {
         let others = [
             self.since.map(lingered),
             (self.csi_drivers.is_some() || !self.expansions.is_empty()).then_some(now),
-            (!self.released_volumes.is_empty()).then_some(now),
+            (!self.released_volumes.is_empty() || !self.directories.is_empty()).then_some(now),
             (!self.volumes.is_empty() || self.surplus_stopped).then_some(now),
         ];
         pods.into_iter().chain(others).flatten().min()
@@ -322,6 +331,7 @@ impl Waiting {
             events,
             conditions: take(&mut self.conditions),
             volumes: take(&mut self.volumes),
+            directories: take(&mut self.directories),
             released_volumes: take(&mut self.released_volumes),
             csi_drivers: self.csi_drivers.take(),
             expansions: take(&mut self.expansions),
@@ -346,6 +356,9 @@ impl Waiting {
         self.keep_older(batch.conditions);
         self.network_warnings.extend(batch.network_warnings);
         self.released_volumes.extend(batch.released_volumes);
+        if self.directories.is_empty() {
+            self.directories = batch.directories;
+        }
         self.surplus_stopped |= batch.surplus_stopped;
         for (name, report) in batch.volumes {
             self.volumes.entry(name).or_insert(report);

@@ -51,6 +51,7 @@ pub(crate) async fn report(
             events: batch.events.clone(),
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
+            directories: batch.directories.clone(),
             released_volumes: batch.released_volumes.clone(),
             csi_drivers: batch.csi_drivers.clone(),
             expanded_volumes: batch.expansions.values().cloned().collect(),

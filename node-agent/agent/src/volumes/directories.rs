@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::{Clock, Disk, Host, OpenMode, read_fully};
-use bosun_proto::node::VolumeRemoval;
+use bosun_proto::node::{VolumeDirectory, VolumeRemoval};
 use bosun_runtime::images::{disk_usage, retry_removal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::label::{Label, OWNER};
+
 /// What a volume holds, within its directory.
 const FILES: &str = "files";
-/// Whose directory it is, as text: the uids of the PersistentVolume and of the last claim that had it.
-const OWNER: &str = "owner";
 /// Where directories are between the decision to remove them and the moment when all of their files are gone. No PersistentVolume can
 /// have such a name.
 const TRASH: &str = ".removed";
@@ -34,7 +34,7 @@ pub(crate) struct VolumeDirectories {
 }
 
 /// A directory that pods need.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WantedDirectory {
     /// The name of the PersistentVolume.
     pub(crate) name: String,
@@ -42,6 +42,10 @@ pub(crate) struct WantedDirectory {
     pub(crate) uid: String,
     /// The uid of its claim.
     pub(crate) claim_uid: String,
+    /// The namespace and the name of its claim.
+    pub(crate) namespace: String,
+    pub(crate) claim: String,
+    pub(crate) generation: u64,
     /// Where the directory is, as far as the servers know. Only if they know of none may it be created.
     pub(crate) known_path: String,
 }
@@ -84,22 +88,26 @@ impl VolumeDirectories {
         let _alone = self.changing.lock();
         let directory = self.directory(&wanted.name)?;
         let files = directory.join(FILES);
-        let owner = owner(&wanted.uid, &wanted.claim_uid);
-        let written = match self.disk.read(&directory.join(OWNER)) {
-            Ok(known) if known == owner.as_bytes() => Ok(()),
-            // Another claim has the volume now, or the cluster was restored from an earlier backup.
-            Ok(_) => self
-                .disk
-                .write_atomically(&directory.join(OWNER), owner.as_bytes()),
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            Err(_) if wanted.known_path.is_empty() => self.create(&directory, &owner),
-            Err(_) => {
+        let written = match Label::read(&*self.disk, &directory) {
+            Ok(Some(label)) => match label.after(wanted) {
+                Some(next) if next == label => Ok(()),
+                Some(next) => next.write(&*self.disk, &directory),
+                None => {
+                    return Err(format!(
+                        "{} belongs to a later claim, which the restored cluster does not know; see `bosun volume directories`",
+                        directory.display()
+                    ));
+                }
+            },
+            Ok(None) if wanted.known_path.is_empty() => self.create(&directory, &Label::new(wanted)),
+            Ok(None) => {
                 return Err(format!(
-                    "its data is not on this node: there is no {}; bring the directory back, or delete the claim to begin without the \
-                     data",
+                    "its data is not on this node: there is no {}; bring the directory back, use `bosun volume restore`, or delete the \
+                     claim to begin without the data",
                     directory.display()
                 ));
             }
+            Err(error) => Err(error),
         };
         written.map_err(|error| format!("{} cannot be used: {error}", directory.display()))?;
         Ok(files)
@@ -139,9 +147,7 @@ impl VolumeDirectories {
         // A directory moves to the trash before it loses a file. So if the source is still in place, the copy is complete.
         let source_owner = self.disk.read(&self.root.join(source).join(OWNER));
         source_owner.map_err(|error| io::Error::other(format!("the source is gone ({error})")))?;
-        let owner = owner(&wanted.uid, &wanted.claim_uid);
-        self.disk
-            .write_atomically(&draft.0.join(OWNER), owner.as_bytes())?;
+        Label::new(wanted).write(&*self.disk, &draft.0)?;
         self.disk.rename(&draft.0, &self.root.join(&wanted.name))?;
         self.disk.sync_directory(&self.root.join(DRAFTS))?;
         self.disk.sync_directory(&self.root)
@@ -174,19 +180,38 @@ impl VolumeDirectories {
             Ok(directory) => directory,
             Err(problem) => return Removal::Kept(problem),
         };
-        match self.disk.read(&directory.join(OWNER)) {
-            Ok(known) if known == owner(&removal.uid, &removal.claim_uid).as_bytes() => {}
-            Ok(_) => {
-                return Removal::Kept(format!("{} belongs to another claim by now", directory.display()));
+        match Label::read(&*self.disk, &directory) {
+            Ok(Some(label)) if label.allows(removal) => {}
+            Ok(Some(_)) => {
+                return Removal::Kept(format!(
+                    "{} has data of another claim by now; see `bosun volume directories`",
+                    directory.display()
+                ));
             }
             // No container has ever used it.
-            Err(error) if error.kind() == ErrorKind::NotFound => return Removal::Done,
+            Ok(None) => return Removal::Done,
             Err(error) => return Removal::Kept(format!("{} cannot be read: {error}", directory.display())),
         }
         match self.move_to_trash(&directory, removal) {
             Ok(()) => Removal::Done,
             Err(error) => Removal::Kept(format!("{} cannot be moved: {error}", directory.display())),
         }
+    }
+
+    /// All directories that containers have used. Leaves out those whose label cannot be read, which no pod gets either.
+    pub(crate) fn list(&self) -> Vec<VolumeDirectory> {
+        let describe = |name: String| {
+            let directory = self.directory(&name).ok()?;
+            let label = Label::read(&*self.disk, &directory).ok()??;
+            let path = directory.join(FILES).to_string_lossy().into_owned();
+            Some(VolumeDirectory {
+                name,
+                path,
+                ..label.describe(&*self.disk, &directory)
+            })
+        };
+        let names = self.disk.list(&self.root).unwrap_or_default();
+        names.into_iter().filter_map(describe).collect()
     }
 
     /// The bytes that the files of each volume take. Leaves out a volume that cannot be read whole.
@@ -226,16 +251,15 @@ impl VolumeDirectories {
         Ok(self.root.join(name))
     }
 
-    /// The owner comes last, so a directory without one is not complete. Everything is on the disk when this returns, because then the
+    /// The label comes last, so a directory without one is not complete. Everything is on the disk when this returns, because then the
     /// servers record that the directory exists.
-    fn create(&self, directory: &Path, owner: &str) -> io::Result<()> {
+    fn create(&self, directory: &Path, label: &Label) -> io::Result<()> {
         let files = directory.join(FILES);
         self.disk.create_directory(&files)?;
         // Containers may run as any user. They reach the files by a mount, and not through the directories above, which
         // are closed to others.
         self.disk.let_everyone_write(&files)?;
-        self.disk
-            .write_atomically(&directory.join(OWNER), owner.as_bytes())?;
+        label.write(&*self.disk, directory)?;
         self.disk.sync_directory(&self.root)?;
         let above = self.root.parent();
         above.map_or(Ok(()), |above| self.disk.sync_directory(above))
@@ -264,10 +288,6 @@ impl VolumeDirectories {
         let mounts = String::from_utf8_lossy(&mounts[..length]);
         Ok(mounts.contains(name))
     }
-}
-
-fn owner(uid: &str, claim_uid: &str) -> String {
-    format!("{uid} {claim_uid}\n")
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use tempfile::TempDir;
 
 use super::*;
 
-const NAME: &str = "pvc-1";
+/// Its first claim is `c`.
+const NAME: &str = "pvc-c";
 
 struct Node {
     directory: TempDir,
@@ -28,6 +29,7 @@ impl Node {
             uid: uid.to_owned(),
             claim_uid: claim_uid.to_owned(),
             known_path: known_path.to_owned(),
+            ..WantedDirectory::default()
         })
     }
 
@@ -41,8 +43,32 @@ impl Node {
             name: NAME.to_owned(),
             uid: uid.to_owned(),
             claim_uid: claim_uid.to_owned(),
+            generation: None,
         };
         self.volumes.remove(&removal, until)
+    }
+
+    fn provide_generation(&self, claim_uid: &str, generation: u64) -> Result<PathBuf, String> {
+        self.volumes.provide(&WantedDirectory {
+            name: NAME.to_owned(),
+            uid: "v".to_owned(),
+            claim_uid: claim_uid.to_owned(),
+            generation,
+            ..WantedDirectory::default()
+        })
+    }
+
+    fn removes_generation(&self, claim_uid: &str, generation: u64) -> bool {
+        let removal = VolumeRemoval {
+            name: NAME.to_owned(),
+            uid: "v".to_owned(),
+            claim_uid: claim_uid.to_owned(),
+            generation: Some(generation),
+        };
+        self.volumes.remove(
+            &removal,
+            self.volumes.clock.boot_instant() + Duration::from_mins(1),
+        ) == Removal::Done
     }
 
     fn trash(&self) -> Vec<String> {
@@ -106,7 +132,7 @@ fn files_go_after_their_directory_and_nothing_else_goes() {
         .join("persistent-volumes/of-another-cluster");
     fs::create_dir(&unknown).unwrap();
     assert_eq!(node.remove("v", "c"), Removal::Done);
-    assert_eq!(node.trash(), ["pvc-1.v"]);
+    assert_eq!(node.trash(), ["pvc-c.v"]);
     // Also after a restart of the agent.
     node.volumes.empty_trash();
     assert_eq!(node.trash(), [""; 0]);
@@ -122,4 +148,53 @@ fn files_go_after_their_directory_and_nothing_else_goes() {
             "{name:?}"
         );
     }
+}
+
+#[test]
+fn no_order_from_an_older_state_relabels_or_removes_a_directory() {
+    for has_label in [true, false] {
+        let node = Node::new();
+        let files = node.provide_generation("c", 0).unwrap();
+        node.provide_generation("d", 5).unwrap();
+        if !has_label {
+            fs::remove_file(files.with_file_name("label")).unwrap();
+        }
+        assert!(
+            node.provide_generation("c", 0)
+                .unwrap_err()
+                .contains("later claim")
+        );
+        assert!(!node.removes_generation("c", 0) && !node.removes_generation("c", 9));
+        let [listed] = node.volumes.list().try_into().unwrap();
+        assert_eq!((listed.claim_uid.as_str(), listed.has_label), ("d", has_label));
+        assert_eq!(listed.former_claim_uids, ["c"]);
+        assert!(if has_label {
+            listed.generation == 5
+        } else {
+            listed.generation > 1_700_000_000
+        });
+
+        node.provide_generation("e", 7).unwrap();
+        node.provide_generation("e", 6).unwrap();
+        assert!(node.provide_generation("d", 5).is_err());
+        assert!(!node.removes_generation("d", 9) && !node.removes_generation("e", 6));
+        assert!(node.removes_generation("e", 7));
+    }
+}
+
+#[test]
+fn a_swapped_directory_that_no_pod_has_used_goes_with_its_claim() {
+    let node = Node::new();
+    node.provide_generation("c", 0).unwrap();
+    assert!(!node.removes_generation("d", 0));
+    assert!(node.removes_generation("d", 5));
+}
+
+#[test]
+fn a_damaged_label_keeps_the_data() {
+    let node = Node::new();
+    let files = node.provide_generation("c", 0).unwrap();
+    fs::write(files.with_file_name("label"), "{").unwrap();
+    assert!(node.provide_generation("c", 0).unwrap_err().contains("damaged"));
+    assert!(!node.removes_generation("c", 0));
 }

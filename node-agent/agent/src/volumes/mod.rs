@@ -3,4 +3,5 @@
 pub(crate) mod directories;
 pub(crate) mod files;
 pub(crate) mod flushes;
+mod label;
 pub(crate) mod nfs_exports;

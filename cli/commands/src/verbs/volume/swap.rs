@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{ApiError, Client, PatchKind, RetryTimeout};
-use bosun_core::kinds::persistent_volume_claim::{self, REPLACES};
+use bosun_core::kinds::persistent_volume_claim::{self, COMMAND, REPLACES};
 use bosun_core::kinds::{controller_reference, is_controlled_by, pod};
-use bosun_core::volumes::maintenance::{self, COMMAND, INCOMING_SUFFIX, reason};
+use bosun_core::volumes::maintenance::{self, INCOMING_SUFFIX, reason};
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::{DeleteOptions, Preconditions};
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, PAUSE};

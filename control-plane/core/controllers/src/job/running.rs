@@ -3,6 +3,7 @@
 use bosun_core::admission::pod_template;
 use bosun_core::kinds::job;
 use bosun_core::plan::{Plan, objects_in_plan};
+use bosun_core::volumes::backups;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::JobCondition;
 use prost::Message;
@@ -136,8 +137,9 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         draft.plan.requeue_at(until);
         return;
     }
-    let template = context.spec.template.clone().unwrap_or_default();
+    let mut template = context.spec.template.clone().unwrap_or_default();
     let namespace = &context.job.metadata().namespace;
+    backups::complete(context.snapshot, namespace, &mut template);
     let mut template = match pod_template::admit(context.snapshot, namespace, &template) {
         Ok(template) => template,
         Err(reason) => return quota::refuse(context, draft, reason),

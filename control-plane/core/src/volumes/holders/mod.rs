@@ -19,7 +19,7 @@ pub(super) use assignment::AllowedNodes;
 pub use assignment::record;
 pub(crate) use assignment::recorded_volumes;
 pub use proofs::{after_reboot, fence, fences_of_lost_node, has_signed_off_released, release};
-pub(crate) use usage::writes_to;
+pub use usage::writes_to;
 
 /// The first format of entries whose readers all follow the record.
 const HOLDERS_FORMAT: u32 = 8;

@@ -42,7 +42,7 @@ pub(crate) fn access(pod: &Pod, claim: &PersistentVolumeClaim, volume: &Persiste
 }
 
 /// Whether a container may write to a volume of its pod, as far as the pod decides that.
-pub(crate) fn writes_to(spec: &PodSpec, volume: &Volume) -> bool {
+pub fn writes_to(spec: &PodSpec, volume: &Volume) -> bool {
     let source = volume.volume_source.as_ref();
     let claim = source.and_then(|source| source.persistent_volume_claim.as_deref());
     let containers = spec.init_containers.iter().chain(&spec.containers);

@@ -1,11 +1,11 @@
-//! Reports that are computed from the state: the scheduler's queue, what is wrong, and the facts of claims.
+//! Reports that are computed from the state: the scheduler's queue, what is wrong, and the facts of claims and directories.
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::problems::ProblemReport;
-use bosun_core::volumes::ClaimFacts;
-use bosun_proto::Kind;
-use bosun_scheduler::QueueReport;
+use bosun_core::volumes::{ClaimFacts, UnclaimedDirectory, lines};
+use bosun_proto::{Key, Kind};
+use bosun_scheduler::{DataPlacement, QueueReport};
 use http::{Method, StatusCode};
 use serde_json::json;
 
@@ -25,11 +25,14 @@ enum Report {
     Queue,
     Problems,
     Claims,
+    /// Where the pod of the claim in the query could run, if its data were there.
+    Placement,
+    Directories,
 }
 
-/// Whether the path names the facts of claims. Only the leader has their usage.
+/// Whether the path names the facts of claims or directories. Only the leader has the agents' measurements.
 pub(crate) fn is_claims_report(path: &str) -> bool {
-    ReportPath::parse(path).is_some_and(|path| matches!(path.report, Report::Claims))
+    ReportPath::parse(path).is_some_and(|path| matches!(path.report, Report::Claims | Report::Directories))
 }
 
 impl<'a> ReportPath<'a> {
@@ -44,6 +47,8 @@ impl<'a> ReportPath<'a> {
             "queue" => Report::Queue,
             "problems" => Report::Problems,
             "claims" => Report::Claims,
+            "placement" if !namespace.is_empty() => Report::Placement,
+            "directories" if namespace.is_empty() => Report::Directories,
             _ => return None,
         };
         Some(Self { namespace, report })
@@ -52,8 +57,10 @@ impl<'a> ReportPath<'a> {
     /// Each report is a summary of pods or claims, so it needs the right to list all of these.
     pub(super) fn access(&self) -> AccessRequest<'_> {
         let kind = match self.report {
-            Report::Queue | Report::Problems => Kind::Pod,
+            Report::Queue | Report::Problems | Report::Placement => Kind::Pod,
             Report::Claims => Kind::PersistentVolumeClaim,
+            // They belong to no namespace, and a new volume with the name of one gets its data.
+            Report::Directories => return AccessRequest::on_kind("create", Kind::PersistentVolume, "", ""),
         };
         AccessRequest::on_kind("list", kind, self.namespace, "")
     }
@@ -74,7 +81,18 @@ impl Rest {
         let document = match path.report {
             Report::Claims => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
-                json!({"items": ClaimFacts::all(&snapshot, namespace, &self.sessions.usages())})
+                let items = ClaimFacts::all(&snapshot, namespace, &self.sessions.usages());
+                json!({"items": items, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format()})
+            }
+            Report::Placement => {
+                let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
+                let claim = Key::new(Kind::PersistentVolumeClaim, path.namespace, query.text("claim"));
+                let node = Some(query.text("node")).filter(|node| !node.is_empty());
+                json!(DataPlacement::of(&snapshot, &claim, node, self.now()))
+            }
+            Report::Directories => {
+                let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
+                json!({"items": UnclaimedDirectory::all(&snapshot, &self.sessions.usages())})
             }
             Report::Queue => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;

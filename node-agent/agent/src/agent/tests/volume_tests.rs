@@ -65,6 +65,7 @@ async fn data_is_written_when_the_servers_know_where_and_goes_by_their_order() {
         name: "pvc-1".to_owned(),
         uid: "v".to_owned(),
         claim_uid: "c".to_owned(),
+        generation: Some(0),
     };
     let order = RemoveVolumes {
         volumes: vec![removal],

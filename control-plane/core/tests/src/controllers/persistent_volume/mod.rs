@@ -1,7 +1,9 @@
 //! Tests of the PersistentVolume controller.
 
+mod backup_tests;
 mod claim_tests;
 mod clone_tests;
 mod deletion_tests;
 mod facts_tests;
+mod generation_tests;
 mod swap_tests;

@@ -2,7 +2,7 @@
 
 use bosun_controllers::Controller as _;
 use bosun_controllers::volume_swap::VolumeSwapController;
-use bosun_core::kinds::persistent_volume_claim::{self, REPLACES};
+use bosun_core::kinds::persistent_volume_claim::{self, COMMAND, REPLACES};
 use bosun_core::kinds::{persistent_volume, pod};
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::Write;
@@ -15,10 +15,10 @@ use serde_json::json;
 use super::claim_tests::{add_claim, add_pod, cluster, node_of, phase_of, volume_of};
 use crate::Fixture;
 
-const INCOMING: &str = "data.incoming";
+pub(super) const INCOMING: &str = "data.incoming";
 type Step = fn(&mut Fixture);
-const RESTORE: &[Step] = &[create_incoming, start_filler, finish_copy, ask, Fixture::stop_all];
-const MOVE: &[Step] = &[
+pub(super) const RESTORE: &[Step] = &[create_incoming, start_filler, finish_copy, ask, Fixture::stop_all];
+pub(super) const MOVE: &[Step] = &[
     create_incoming,
     start_filler,
     ask,
@@ -28,16 +28,16 @@ const MOVE: &[Step] = &[
     Fixture::stop_all,
 ];
 
-fn key(claim: &str) -> Key {
+pub(super) fn key(claim: &str) -> Key {
     Key::new(Kind::PersistentVolumeClaim, "default", claim)
 }
 
-fn uid(fixture: &Fixture, claim: &str) -> String {
+pub(super) fn uid(fixture: &Fixture, claim: &str) -> String {
     fixture.get::<PersistentVolumeClaim>(claim).metadata().uid.clone()
 }
 
 /// The claim `data` on n1, with the running pod `db-0` of a StatefulSet.
-fn database() -> Fixture {
+pub(super) fn database() -> Fixture {
     let mut fixture = cluster();
     add_claim(&mut fixture, "data", "ReadWriteOncePod", "1Gi");
     create_pod(&mut fixture, "name: first", "data", "n1");
@@ -72,6 +72,10 @@ fn start_own_pod(fixture: &mut Fixture, name: &str, claim: &str, node: &str) {
 
 fn create_incoming(fixture: &mut Fixture) {
     add_claim(fixture, INCOMING, "ReadWriteOncePod", "1Gi");
+    let patch = json!({"metadata": {"annotations": {COMMAND: "bosun volume"}}});
+    fixture
+        .try_patch(&key(INCOMING), &patch, admission::update)
+        .unwrap();
 }
 
 fn start_filler(fixture: &mut Fixture) {
@@ -97,14 +101,14 @@ fn abort(fixture: &mut Fixture) {
     fixture.delete(&key(INCOMING), Some("Foreground"));
 }
 
-fn take(fixture: &mut Fixture, steps: &[Step]) {
+pub(super) fn take(fixture: &mut Fixture, steps: &[Step]) {
     for step in steps {
         step(fixture);
         fixture.advance(2);
     }
 }
 
-fn data_node(fixture: &Fixture) -> String {
+pub(super) fn data_node(fixture: &Fixture) -> String {
     persistent_volume::only_node(&volume_of(fixture, "data"))
         .unwrap()
         .to_owned()

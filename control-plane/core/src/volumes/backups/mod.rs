@@ -1,0 +1,188 @@
+//! The pods that back up claims with restic. Their CronJob has only the options and a name for the command. The Job controller gives each pod the
+//! script and the snapshot's origin, so an upgrade of the servers reaches every scheduled backup.
+
+mod origin;
+
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::{CronJob, Job, JobSpec};
+use bosun_proto::core_v1::{
+    Container, EnvVar, PersistentVolume, PersistentVolumeClaim, PodSpec, PodTemplateSpec, VolumeSource,
+};
+use bosun_proto::volumes::{PROVISIONED_BY, csi_source};
+
+pub use self::origin::{Origin, line_tag, size_tags};
+use super::{clones, lines};
+use crate::kinds::{controller_of, cron_job, job, persistent_volume, persistent_volume_claim};
+use crate::state::Snapshot;
+
+/// The first format of entries whose readers all supply the script.
+pub const FORMAT: u32 = 9;
+/// The whole command of a container that gets the script.
+pub const SUPPLIED_COMMAND: &str = "bosun-volume-backup";
+/// The name of the volume that restic reads.
+pub const DATA_VOLUME: &str = "data";
+/// The variable with the options for `restic forget`. Only a CronJob that has it is from `bosun volume backup`.
+pub const KEEP_VARIABLE: &str = "BOSUN_KEEP";
+/// The variable with the tags of the snapshot.
+pub const TAGS_VARIABLE: &str = "BOSUN_TAGS";
+/// Release 0.5.0 has stored this script in its CronJobs. It never changes.
+const SCRIPT_OF_1460F9F1: &str = include_str!("script_of_1460f9f1.txt");
+/// The annotation of a clone that only a backup reads.
+const BACKUP_CLONE: &str = "bosun.dev/backup-clone";
+/// These CSI drivers clone with `cp -a` while the application writes. Source: `copyFromVolume` of csi-driver-nfs and csi-driver-smb.
+const DRIVERS_THAT_COPY_FILES: [&str; 2] = ["nfs.csi.k8s.io", "smb.csi.k8s.io"];
+
+/// The command that runs a script in restic's image, after the functions of `restic.sh`.
+pub fn command(script: &str) -> Vec<String> {
+    shell(format!("{}\n{script}", include_str!("restic.sh")))
+}
+
+/// The command of a backup for servers before [`FORMAT`].
+pub fn command_of_1460f9f1() -> Vec<String> {
+    shell(SCRIPT_OF_1460F9F1.to_owned())
+}
+
+fn shell(script: String) -> Vec<String> {
+    vec!["sh".into(), "-c".into(), script]
+}
+
+/// Whether the container has exactly the command that 0.5.0 writes.
+pub fn is_of_1460f9f1(container: &Container) -> bool {
+    container.command == ["sh", "-c", SCRIPT_OF_1460F9F1]
+}
+
+/// The spec of a CronJob's pods.
+pub fn pod_spec_of(cron_job: &CronJob) -> Option<&PodSpec> {
+    template_spec(cron_job::spec(cron_job).job_template.as_ref()?.spec.as_deref()?)
+}
+
+fn template_spec(job: &JobSpec) -> Option<&PodSpec> {
+    job.template.as_ref()?.spec.as_deref()
+}
+
+/// The value of a container's variable.
+pub fn variable<'a>(container: &'a Container, name: &str) -> Option<&'a str> {
+    let found = container.env.iter().find(|variable| variable.name == name)?;
+    Some(&found.value)
+}
+
+/// Adds or replaces a variable.
+pub fn set_variable(container: &mut Container, name: &str, value: &str) {
+    container.env.retain(|variable| variable.name != name);
+    container.env.push(EnvVar {
+        name: name.to_owned(),
+        value: value.to_owned(),
+        value_from: None,
+    });
+}
+
+/// The source of the volume that restic reads: the claim itself, or a clone.
+pub fn data_source(spec: &PodSpec) -> Option<&VolumeSource> {
+    let volume = spec.volumes.iter().find(|volume| volume.name == DATA_VOLUME)?;
+    volume.volume_source.as_ref()
+}
+
+/// Whether a pod with this spec reads the claim itself.
+pub fn reads_claim(spec: &PodSpec) -> bool {
+    data_source(spec).is_some_and(|source| source.persistent_volume_claim.is_some())
+}
+
+/// Whether the clones of this CSI driver are not of one instant.
+pub fn copies_files(driver: &str) -> bool {
+    DRIVERS_THAT_COPY_FILES.contains(&driver)
+}
+
+/// Gives the template of a Job's pods the script and the origin, if it is that of a backup.
+pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) {
+    let is_backup = |container: &Container| {
+        container.command == [SUPPLIED_COMMAND]
+            || (snapshot.entry_format() >= FORMAT && is_of_1460f9f1(container))
+    };
+    let Some(spec) = template
+        .spec
+        .as_mut()
+        .filter(|spec| spec.containers.first().is_some_and(is_backup))
+    else {
+        return;
+    };
+    let claim = claim_name(spec).and_then(|name| snapshot.find::<PersistentVolumeClaim>(namespace, name));
+    let volume = claim.and_then(|claim| {
+        snapshot.find::<PersistentVolume>("", &persistent_volume_claim::spec(claim).volume_name)
+    });
+    let line = lines::all(snapshot).pop().unwrap_or_default();
+    let origin = Origin {
+        line: Some(line.clone()),
+        is_live: volume.map_or(reads_claim(spec), |volume| is_live(spec, volume)),
+        claim: claim.map(|claim| claim.as_ref().clone()),
+    };
+    let container = &mut spec.containers[0];
+    container.command = command(include_str!("backup.sh"));
+    set_variable(container, TAGS_VARIABLE, &origin.tags().join(","));
+    set_variable(container, "BOSUN_LINE_TAG", &line_tag(&line));
+    set_variable(container, "BOSUN_IS_LIVE", &origin.is_live.to_string());
+    let data = spec.volumes.iter_mut().find(|volume| volume.name == DATA_VOLUME);
+    let clone = data.and_then(|data| {
+        data.volume_source
+            .as_mut()?
+            .ephemeral
+            .as_mut()?
+            .volume_claim_template
+            .as_mut()
+    });
+    if let Some(clone) = clone {
+        clone
+            .metadata
+            .get_or_insert_default()
+            .annotations
+            .insert(BACKUP_CLONE.into(), "true".into());
+    }
+}
+
+fn claim_name(spec: &PodSpec) -> Option<&str> {
+    let source = data_source(spec)?;
+    if let Some(claim) = &source.persistent_volume_claim {
+        return Some(&claim.claim_name);
+    }
+    let clone = source.ephemeral.as_ref()?.volume_claim_template.as_ref()?;
+    Some(&clone.spec.as_ref()?.data_source.as_ref()?.name)
+}
+
+/// Whether the files of a volume can change while a backup with this spec copies them.
+fn is_live(spec: &PodSpec, volume: &PersistentVolume) -> bool {
+    let is_restic = spec
+        .containers
+        .first()
+        .is_some_and(|container| variable(container, KEEP_VARIABLE).is_some());
+    is_restic && (reads_claim(spec) || csi_source(volume).is_some_and(|source| copies_files(&source.driver)))
+}
+
+/// Whether the scheduled backups of a CronJob are live.
+pub(super) fn will_be_live(cron_job: &CronJob, volume: &PersistentVolume) -> bool {
+    pod_spec_of(cron_job).is_some_and(|spec| is_live(spec, volume))
+}
+
+/// Whether the last successful backup of a CronJob was live. A run by hand may have had other options than the CronJob.
+pub(super) fn was_live(snapshot: &Snapshot, cron_job: &CronJob, volume: &PersistentVolume) -> bool {
+    let Some(end) = cron_job::status(cron_job).last_successful_time else {
+        return false;
+    };
+    let mut jobs = snapshot
+        .dependents(&cron_job.metadata().uid)
+        .filter_map(Job::from_object);
+    let last = jobs.find(|found| job::status(found).completion_time == Some(end));
+    let spec = last.and_then(|last| template_spec(last.spec.as_deref()?));
+    spec.or(pod_spec_of(cron_job))
+        .is_some_and(|spec| is_live(spec, volume))
+}
+
+/// Whether an external provisioner has created the volume for this claim, which is the clone of a backup. The uid shows that the volume
+/// has no earlier data that somebody wants to retain.
+pub(super) fn is_provisioned_for_backup(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
+    let metadata = claim.metadata();
+    let reserved_for = persistent_volume::spec(volume).claim_ref.as_ref();
+    metadata.annotations.contains_key(BACKUP_CLONE)
+        && clones::source_name(claim).is_some()
+        && controller_of(metadata).is_some()
+        && volume.metadata().annotations.contains_key(PROVISIONED_BY)
+        && reserved_for.is_some_and(|reserved_for| reserved_for.uid == metadata.uid)
+}

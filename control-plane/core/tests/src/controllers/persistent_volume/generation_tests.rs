@@ -1,0 +1,223 @@
+//! A cluster goes back to a backup from any step of a move or a restore, and the disks outrank its state.
+
+use bosun_core::admission::{self, node_pressure, volume_report};
+use bosun_core::kinds::persistent_volume_claim;
+use bosun_core::volumes::generations::{self, ADOPT};
+use bosun_core::volumes::maintenance::{DEADLINE_SECONDS, RENEW};
+use bosun_core::volumes::{self, UnclaimedDirectory, lines};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::node::{NodeUsage, VolumeDirectory};
+use bosun_proto::{Kind, Resource};
+use serde_json::json;
+
+use super::claim_tests::{add_claim, add_pod, cluster, node_of, volume_of};
+use super::swap_tests::{INCOMING, MOVE, RESTORE, data_node, database, key, take, uid};
+use crate::Fixture;
+
+/// The directory of the claim `data`, as its agent would report it after a pod has used it.
+fn directory(fixture: &Fixture) -> VolumeDirectory {
+    let volume = volume_of(fixture, "data");
+    let name = volume.metadata().name.clone();
+    let first = name.trim_start_matches("pvc-").to_owned();
+    VolumeDirectory {
+        path: format!("/{name}"),
+        name,
+        claim_uid: uid(fixture, "data"),
+        namespace: "default".into(),
+        claim: "data".into(),
+        former_claim_uids: Vec::from_iter((first != uid(fixture, "data")).then_some(first)),
+        generation: generations::of(&volume),
+        has_label: true,
+    }
+}
+
+fn report(fixture: &mut Fixture, node: &str, directories: &[&VolumeDirectory]) {
+    for directory in directories {
+        let plan = volume_report::directory(&fixture.snapshot(), node, directory, fixture.now());
+        fixture.must(plan.writes);
+    }
+    fixture.must(node_pressure::surplus_stopped(&fixture.snapshot(), node));
+    fixture.advance(2);
+}
+
+/// Why no container starts with the claim.
+fn obstacle(fixture: &Fixture, claim: &str) -> String {
+    let volume = volume_of(fixture, claim);
+    generations::obstacle(&fixture.snapshot(), &fixture.get(claim), &volume).unwrap_or_default()
+}
+
+fn annotate(fixture: &mut Fixture, claim: &str, name: &str, value: &str) {
+    let patch = json!({"metadata": {"annotations": {name: value}}});
+    fixture.try_patch(&key(claim), &patch, admission::update).unwrap();
+    fixture.advance(2);
+}
+
+fn unclaimed(fixture: &Fixture, node: &str, directory: &VolumeDirectory) -> Vec<UnclaimedDirectory> {
+    let usage = NodeUsage {
+        directories: vec![directory.clone()],
+        ..NodeUsage::default()
+    };
+    UnclaimedDirectory::all(&fixture.snapshot(), &[(node.to_owned(), usage.into())].into())
+}
+
+/// A restored cluster whose backup was made after `done` of the steps, with the directories on n1 and n2.
+fn restored(steps: &[fn(&mut Fixture)], done: usize) -> (Fixture, VolumeDirectory, VolumeDirectory) {
+    let mut fixture = database();
+    let old = directory(&fixture);
+    take(&mut fixture, &steps[..done]);
+    let backup = fixture.backup();
+    take(&mut fixture, &steps[done..]);
+    let new = directory(&fixture);
+    assert!(new.generation > old.generation);
+    fixture.restore(&backup);
+    fixture.advance(2);
+    (fixture, old, new)
+}
+
+#[test]
+fn no_pod_starts_on_older_data_until_a_person_chooses() {
+    for steps in [RESTORE, MOVE] {
+        for done in 0..steps.len() {
+            for node in ["n1", "n2"] {
+                let (mut fixture, old, new) = restored(steps, done);
+                report(&mut fixture, "n1", &[&old]);
+                assert!(
+                    obstacle(&fixture, "data").contains("has not reported"),
+                    "after step {done}"
+                );
+                report(&mut fixture, "n2", &[&new]);
+                fixture.stop_all();
+                fixture.advance(2 * DEADLINE_SECONDS);
+                assert_eq!(data_node(&fixture), "n1", "after step {done}");
+                assert!(
+                    obstacle(&fixture, "data").contains("bosun volume adopt data"),
+                    "after step {done}"
+                );
+                let claim = fixture.get::<PersistentVolumeClaim>("data");
+                let mut conditions = persistent_volume_claim::status(&claim).conditions.iter();
+                assert!(conditions.any(|condition| condition.r#type == generations::CONDITION));
+                assert_eq!(
+                    unclaimed(&fixture, "n2", &new)[0].claim.as_deref(),
+                    Some("default/data")
+                );
+                assert_eq!(unclaimed(&fixture, "n1", &old), []);
+
+                let chosen = if node == "n1" { &old } else { &new };
+                annotate(&mut fixture, "data", ADOPT, &chosen.name);
+                fixture.stop_all();
+                fixture.advance(5);
+                assert_eq!(data_node(&fixture), node, "after step {done}");
+                assert!(generations::of(&volume_of(&fixture, "data")) > new.generation);
+                // A later session reports the same directories, which changes nothing.
+                report(&mut fixture, "n1", &[&old]);
+                report(&mut fixture, "n2", &[&new]);
+                assert_eq!(obstacle(&fixture, "data"), "");
+                for node in ["n1", "n2"] {
+                    assert_eq!(volumes::removals(&fixture.snapshot(), node), []);
+                }
+                if node == "n2" {
+                    assert_eq!(node_of(&fixture, "db-0"), "n2", "after step {done}");
+                    assert!(
+                        fixture
+                            .snapshot()
+                            .find::<PersistentVolume>("", &old.name)
+                            .is_some()
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_claim_cannot_adopt_a_directory_that_is_not_its_newer_generation() {
+    let (mut fixture, old, new) = restored(MOVE, 0);
+    let foreign = VolumeDirectory {
+        name: "pvc-foreign".into(),
+        claim_uid: "foreign".into(),
+        generation: u64::MAX,
+        ..new.clone()
+    };
+    report(&mut fixture, "n1", &[&old]);
+    report(&mut fixture, "n2", &[&foreign, &new]);
+    annotate(&mut fixture, "data", ADOPT, &foreign.name);
+    fixture.stop_all();
+    fixture.advance(5);
+    assert_eq!(data_node(&fixture), "n1");
+    assert!(
+        !fixture
+            .get::<PersistentVolumeClaim>("data")
+            .metadata()
+            .annotations
+            .contains_key(ADOPT)
+    );
+}
+
+#[test]
+fn no_choice_is_carried_out_before_all_nodes_have_reported() {
+    let (mut fixture, _, new) = restored(MOVE, 0);
+    report(&mut fixture, "n2", &[&new]);
+    annotate(&mut fixture, "data", ADOPT, &new.name);
+    fixture.stop_all();
+    fixture.advance(5);
+    assert_eq!(data_node(&fixture), "n1");
+    report(&mut fixture, "n1", &[]);
+    assert_eq!(data_node(&fixture), "n2");
+}
+
+#[test]
+fn a_restored_command_waits_for_a_person() {
+    let mut fixture = database();
+    take(&mut fixture, &RESTORE[..4]);
+    annotate(&mut fixture, INCOMING, RENEW, "true");
+    let backup = fixture.backup();
+    fixture.restore(&backup);
+    report(&mut fixture, "n1", &[]);
+    report(&mut fixture, "n2", &[]);
+    fixture.stop_all();
+    fixture.advance(2 * DEADLINE_SECONDS);
+    assert_eq!(data_node(&fixture), "n1");
+    assert!(obstacle(&fixture, INCOMING).contains("--abort"));
+}
+
+#[test]
+fn a_move_is_undone_when_its_command_stops_renewing() {
+    let mut fixture = database();
+    take(&mut fixture, &MOVE[..5]);
+    fixture.advance(2 * DEADLINE_SECONDS);
+    for _ in 0..3 {
+        annotate(&mut fixture, INCOMING, RENEW, "true");
+        fixture.advance(DEADLINE_SECONDS - 10);
+        assert_eq!(node_of(&fixture, "db-0"), "");
+    }
+    fixture.advance(10);
+    fixture.stop_all();
+    fixture.advance(2);
+    assert_eq!(node_of(&fixture, "db-0"), "n1");
+    assert!(fixture.snapshot().get(&key(INCOMING)).is_none());
+}
+
+#[test]
+fn a_claim_that_got_its_volume_after_the_backup_finds_it_on_any_node() {
+    let mut fixture = cluster();
+    add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+    let backup = fixture.backup();
+    add_pod(&mut fixture, "first", "data");
+    let found = directory(&fixture);
+    for node in ["n1", "n2"] {
+        fixture.restore(&backup);
+        assert_eq!(add_pod(&mut fixture, "second", "data"), "");
+        report(&mut fixture, node, &[&found]);
+        assert_eq!(node_of(&fixture, "second"), node);
+        assert_eq!(fixture.snapshot().count(Kind::PersistentVolume), 1);
+    }
+}
+
+#[test]
+fn each_restore_begins_a_line() {
+    let mut fixture = Fixture::default();
+    fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
+    let first = lines::all(&fixture.snapshot());
+    let third = lines::begin(&lines::begin(&fixture.snapshot(), "22222222-2"), "33333333-3");
+    assert_eq!(lines::all(&third), [&first[0], "22222222", "33333333"]);
+}

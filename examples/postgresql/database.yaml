@@ -20,8 +20,8 @@ spec:
     metadata:
       labels: {app: postgres}
     spec:
-      # The image's user `postgres`.
-      securityContext: {runAsUser: 999, runAsGroup: 999}
+      # The image's user `postgres`. A new CSI disk belongs to root, so the user's group gets it, once.
+      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999, fsGroupChangePolicy: OnRootMismatch}
       containers:
         - name: postgres
           image: postgres:17

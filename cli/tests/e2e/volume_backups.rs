@@ -51,24 +51,29 @@ fn a_backup_that_cannot_work_is_refused() {
 }
 
 #[test]
-fn options_that_are_left_out_stay_and_a_failed_backup_does_not_count() {
+fn a_failed_backup_stores_no_option_and_does_not_count() {
     let cluster = with_claim();
     set_repository(&cluster, "rest:http://repository/");
-    let spec_after = |options: &str| {
-        cluster
-            .bosun(&format!("volume backup data {options}"))
-            .refused(&["DeadlineExceeded"]);
-        cluster.get("cronjob/data-backup")["spec"].take()
-    };
-    let first = spec_after(
-        "--secret data --live --keep yearly=9 --schedule @yearly --timeout 1s --user 7 --image own",
-    );
-    assert_eq!(
-        first["jobTemplate"]["spec"]["template"]["spec"]["runtimeClassName"],
-        "bosun-image"
-    );
-    assert_eq!(spec_after(""), first);
+    cluster
+        .bosun("volume backup data --secret data --live --schedule never")
+        .refused(&["schedule"]);
+    cluster
+        .bosun("volume backup data --secret data --live --schedule @yearly --timeout 1s")
+        .refused(&["DeadlineExceeded", "stay as they were"]);
+    assert_eq!(cluster.ok("get cronjobs -o name"), "");
     assert!(cluster.ok("describe pvc data").contains("Last backup:  never"));
+}
+
+#[test]
+fn without_later_data_there_is_nothing_to_adopt_or_delete() {
+    let cluster = with_claim();
+    cluster
+        .bosun("volume adopt data")
+        .refused(&["no node has reported later data"]);
+    cluster
+        .bosun("volume directories --delete pvc-1")
+        .refused(&["no node reports a directory pvc-1"]);
+    assert_eq!(cluster.ok("volume directories"), "");
 }
 
 #[test]

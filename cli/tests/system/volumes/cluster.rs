@@ -68,14 +68,7 @@ impl Cluster {
         let mirror = format!("--registry-mirror {}", self.mirror);
         if let Some((server, nodes)) = self.machines.split_first() {
             server.run("bosun keys new /etc/keyring; sync");
-            let options = format!(
-                "--keys /etc/keyring --listen 0.0.0.0:7600 --advertise {}:7600",
-                server.address()
-            );
-            server.enable(
-                "server",
-                &format!("bosun server --data-dir /var/lib/bosun {options}"),
-            );
+            server.enable("server", &self.server_command());
             let invitation = server.until("bosun invite user admin --role cluster-admin --quiet");
             self.laptop.run(&format!("echo {invitation} | bosun login"));
             let invitation = server.run("bosun invite node --quiet");
@@ -215,6 +208,33 @@ impl Cluster {
             User::Root => self.server().power_on(),
             User::Nobody => self.signal_up("CONT"),
         }
+    }
+
+    /// Backs the server up, for [`User::Root`].
+    pub(super) fn back_up(&self) {
+        self.server().run("bosun backup /etc/backup");
+    }
+
+    /// Replaces the server's data with its backup, and waits until the agents have reported.
+    pub(super) fn restore(&self) {
+        let server = self.server();
+        server.stop("server", "KILL");
+        server.run("rm -r /var/lib/bosun");
+        server.spawn(
+            "server",
+            &format!("{} --restore /etc/backup", self.server_command()),
+        );
+        self.laptop.until_it_says(
+            "bosun get nodes -o yaml >/run/nodes && ! grep UnknownPods /run/nodes && echo all have reported",
+            "all have reported",
+        );
+    }
+
+    fn server_command(&self) -> String {
+        let address = self.server().address();
+        format!(
+            "bosun server --data-dir /var/lib/bosun --keys /etc/keyring --listen 0.0.0.0:7600 --advertise {address}:7600"
+        )
     }
 
     /// Replaces all machines but the hub with a new, empty cluster.

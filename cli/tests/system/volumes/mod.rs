@@ -4,6 +4,7 @@
 mod backups;
 mod cluster;
 mod files;
+mod recovery;
 mod repositories;
 mod settings;
 mod swaps;

@@ -8,7 +8,7 @@ use super::repositories;
 
 /// The steps of a restore or a move.
 #[derive(Clone, Copy, Debug)]
-enum Step {
+pub(super) enum Step {
     ClaimCreated,
     FillerRuns,
     StoppingPods,
@@ -43,7 +43,7 @@ enum Next {
 }
 
 /// Starts `bosun volume`, and returns when it has reached the step or has ended.
-fn start_until(cluster: &Cluster, step: Step, arguments: &str) -> Script {
+pub(super) fn start_until(cluster: &Cluster, step: Step, arguments: &str) -> Script {
     cluster.laptop.run(": >/run/volume.log");
     let script = format!("echo $$ >/run/volume.pid; exec bosun volume {arguments} >/run/volume.log 2>&1");
     let mut command = cluster.laptop.start(&script);
@@ -58,7 +58,7 @@ fn start_until(cluster: &Cluster, step: Step, arguments: &str) -> Script {
 }
 
 /// Waits for a command of [`start_until`]. Returns what it has printed if it fails.
-fn finish(cluster: &Cluster, command: Script) -> Result<(), String> {
+pub(super) fn finish(cluster: &Cluster, command: Script) -> Result<(), String> {
     command
         .wait()
         .map(drop)

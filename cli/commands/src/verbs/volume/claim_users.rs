@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
-use bosun_client::Query;
+use anyhow::{Result, bail, ensure};
+use bosun_client::{Client, Query};
 use bosun_core::kinds::{controller_of, pod};
-use bosun_proto::core_v1::Pod;
-use bosun_proto::{Kind, Resource};
-use serde_json::{Value, json};
+use bosun_core::volumes::holders::writes_to;
+use bosun_proto::core_v1::{Pod, PodSecurityContext, PodSpec};
+use bosun_proto::volumes::{claim_of, claims_of};
+use bosun_proto::{Key, Kind, Resource};
+use bosun_scheduler::DataPlacement;
 
-use super::facts;
 use super::swap::Swap;
+use super::{facts, pod_specs};
 
 /// The unfinished pods with the claim, except those that copy it.
 pub(super) struct ClaimUsers {
@@ -53,63 +55,89 @@ impl ClaimUsers {
         Ok(Self { pods, nodes })
     }
 
-    /// Restricts the pod that fills the new volume to nodes on which the newest user may run, and to `node` if there is one. The
-    /// nodes that have the users' data now are preferred.
-    pub(super) fn place(&self, filler: &mut Value, node: Option<&str>) {
-        let is_named = |node: &str| json!({"key": "metadata.name", "operator": "In", "values": [node]});
-        let user = self.newest_spec();
-        filler["tolerations"] = if user.is_null() && node.is_some() {
-            json!([{"operator": "Exists", "effect": "NoSchedule"}])
-        } else {
-            user["tolerations"].clone()
-        };
-        filler["nodeSelector"] = user["nodeSelector"].clone();
-        let mut required =
-            user["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"].clone();
-        if let Some(node) = node {
-            let mut terms = required["nodeSelectorTerms"]
-                .as_array()
-                .cloned()
-                .unwrap_or_else(|| vec![json!({})]);
-            for term in &mut terms {
-                let fields = term["matchFields"].as_array().cloned().unwrap_or_default();
-                term["matchFields"] = fields.into_iter().chain([is_named(node)]).collect();
-            }
-            required = json!({"nodeSelectorTerms": terms});
+    /// Restricts the pod that fills the new volume to the node that the scheduler would give the users, which must be `to` if there is one.
+    pub(super) async fn place(&self, swap: &Swap<'_>, filler: &mut PodSpec, to: Option<&str>) -> Result<()> {
+        match self.newest_spec() {
+            Some(user) => filler.tolerations.clone_from(&user.tolerations),
+            None if to.is_some() => pod_specs::tolerate(filler, "NoSchedule"),
+            None => {}
         }
-        let preferred = self
-            .nodes
-            .values()
-            .map(|node| json!({"weight": 100, "preference": {"matchFields": [is_named(node)]}}));
-        filler["affinity"] = json!({"nodeAffinity": {
-            "requiredDuringSchedulingIgnoredDuringExecution": required,
-            "preferredDuringSchedulingIgnoredDuringExecution": preferred.collect::<Value>(),
-        }});
+        let name = swap.name;
+        // The nodes that have the users' data come first.
+        let present = self.nodes.get(name).into_iter().chain(self.nodes.values());
+        let candidates: Vec<_> = match to {
+            Some(_) => vec![to],
+            None => present.map(|node| Some(node.as_str())).chain([None]).collect(),
+        };
+        let mut reason = String::new();
+        for candidate in candidates {
+            match ask_scheduler(swap, candidate).await? {
+                DataPlacement::Node(node) => {
+                    pod_specs::require_node(filler, &node);
+                    return Ok(());
+                }
+                DataPlacement::Anywhere => {
+                    self.place_without_scheduler(filler, to);
+                    return Ok(());
+                }
+                DataPlacement::Unschedulable(why) => reason = why,
+            }
+        }
+        let place = to.map_or("any node".to_owned(), |to| format!("node {to}"));
+        bail!(
+            "pvc/{name} is unchanged, because its pod could not run on {place}: {reason} Make a node fit, or scale the workload to 0 and \
+             choose one with --to"
+        )
+    }
+
+    /// For a claim without pods, and for servers of 0.5.0.
+    fn place_without_scheduler(&self, filler: &mut PodSpec, to: Option<&str>) {
+        if let Some(user) = self.newest_spec() {
+            filler.node_selector.clone_from(&user.node_selector);
+            filler.affinity.get_or_insert_default().node_affinity = user
+                .affinity
+                .as_ref()
+                .and_then(|affinity| affinity.node_affinity.clone());
+        }
+        if let Some(to) = to {
+            pod_specs::require_node(filler, to);
+        }
+        for node in self.nodes.values() {
+            pod_specs::prefer_node(filler, node);
+        }
     }
 
     /// Gives a pod that copies without root the groups of the newest user, because it can create files only in its own groups.
-    pub(super) fn set_groups(&self, spec: &mut Value, group: Option<u32>) {
-        let own_user = spec["containers"][0].pointer("/securityContext/runAsUser");
-        if own_user.is_none_or(|own_user| *own_user == 0) {
+    pub(super) fn set_groups(&self, spec: &mut PodSpec, group: Option<u32>) {
+        let own_user = spec.containers[0]
+            .security_context
+            .as_ref()
+            .and_then(|context| context.run_as_user);
+        if own_user.is_none_or(|own_user| own_user == 0) {
             return;
         }
         let user = self.newest_spec();
-        let of_pod = &user["securityContext"];
-        let of_container = user["containers"][0]["securityContext"]["runAsGroup"].as_i64();
-        spec["securityContext"] = json!({
-            "runAsGroup": group.map(i64::from).or(of_container).or(of_pod["runAsGroup"].as_i64()),
-            "fsGroup": of_pod["fsGroup"],
-            "supplementalGroups": of_pod["supplementalGroups"],
-        });
+        let of_pod = user
+            .and_then(|user| user.security_context.as_deref())
+            .cloned()
+            .unwrap_or_default();
+        let of_container =
+            user.and_then(|user| user.containers.first()?.security_context.as_ref()?.run_as_group);
+        let context = PodSecurityContext {
+            run_as_group: group.map(i64::from).or(of_container).or(of_pod.run_as_group),
+            fs_group: of_pod.fs_group,
+            supplemental_groups: of_pod.supplemental_groups,
+            ..PodSecurityContext::default()
+        };
+        spec.security_context = Some(context.into());
     }
 
-    /// Null if the claim has no users.
-    fn newest_spec(&self) -> Value {
+    fn newest_spec(&self) -> Option<&PodSpec> {
         let newest = self
             .pods
             .iter()
-            .max_by_key(|user| user.metadata().creation_timestamp);
-        json!(newest.map(|user| pod::spec(user)))
+            .max_by_key(|user| user.metadata().creation_timestamp)?;
+        Some(pod::spec(newest))
     }
 
     /// Warns of the users' other claims that are not on the claim's new node.
@@ -122,6 +150,46 @@ impl ClaimUsers {
             }
         }
     }
+}
+
+/// Where the claim's pod would run. Servers of 0.5.0 do not say.
+async fn ask_scheduler(swap: &Swap<'_>, node: Option<&str>) -> Result<DataPlacement> {
+    let query = url::form_urlencoded::Serializer::new(String::new())
+        .extend_pairs([("claim", swap.name), ("node", node.unwrap_or_default())])
+        .finish();
+    let path = format!(
+        "/apis/bosun.dev/v1/namespaces/{}/placement?{query}",
+        swap.context.namespace()
+    );
+    match swap.client.document(&path).await {
+        Err(error) if error.is_not_found() => Ok(DataPlacement::Anywhere),
+        answer => Ok(serde_json::from_value(answer?)?),
+    }
+}
+
+/// The other claims that the writers of a claim write to, as far as the user may read pods.
+pub(super) async fn other_written_claims(client: &Client, claim: &Key) -> BTreeSet<String> {
+    let pods = client
+        .list_as::<Pod>(Query::new(Kind::Pod, &claim.namespace))
+        .await
+        .unwrap_or_default();
+    let mut others = BTreeSet::new();
+    for user in pods.iter().filter(|user| !pod::is_finished(user)) {
+        let spec = pod::spec(user);
+        let written = spec
+            .volumes
+            .iter()
+            .filter(|volume| writes_to(spec, volume))
+            .filter_map(|volume| claim_of(user, volume));
+        let mut names: BTreeSet<String> = written
+            .filter(|named| !named.is_ephemeral)
+            .map(|named| named.name.into_owned())
+            .collect();
+        if names.remove(&*claim.name) {
+            others.append(&mut names);
+        }
+    }
+    others
 }
 
 async fn list(swap: &Swap<'_>) -> Result<Vec<Arc<Pod>>> {
@@ -139,7 +207,7 @@ async fn list(swap: &Swap<'_>) -> Result<Vec<Arc<Pod>>> {
 }
 
 fn lasting_claims(user: &Pod) -> impl Iterator<Item = String> {
-    let claims = bosun_proto::volumes::claims_of(user);
+    let claims = claims_of(user);
     claims
         .filter(|claim| !claim.is_ephemeral)
         .map(|claim| claim.name.into_owned())

@@ -2,16 +2,20 @@
 
 use anyhow::{Result, ensure};
 use bosun_client::Client;
+use bosun_core::kinds::cron_job;
+use bosun_core::volumes::backups::{self, KEEP_VARIABLE};
 use bosun_core::volumes::{BACKUP_OF, FREEZE_SECONDS};
-use bosun_proto::{Key, Kind};
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::CronJob;
+use bosun_proto::core_v1::{Container, PodSpec, ResourceRequirements};
 use ring::digest::{SHA256, digest};
-use serde_json::Value;
+use std::sync::Arc;
 
 /// The longest name of a CronJob. Source: Kubernetes.
 const NAME_LENGTH_MAX: usize = 52;
 
-/// The JSON of a claim's CronJob, or null if it has none.
-pub(super) struct StoredCronJob(Value);
+/// A claim's CronJob, if it has one.
+pub(super) struct StoredCronJob(pub(super) Option<Arc<CronJob>>);
 
 /// The name of the CronJob for a claim. A long name is cut, and ends with a digest.
 pub(super) fn name_for(claim: &str) -> String {
@@ -19,11 +23,7 @@ pub(super) fn name_for(claim: &str) -> String {
     if name.len() <= NAME_LENGTH_MAX {
         return name;
     }
-    let sum = digest(&SHA256, claim.as_bytes());
-    let sum = sum.as_ref()[..4]
-        .iter()
-        .fold(0, |sum, byte| sum << 8 | u32::from(*byte));
-    let end = format!("{sum:08x}-backup");
+    let end = format!("{}-backup", short_digest(claim.as_bytes()));
     claim
         .chars()
         .take(NAME_LENGTH_MAX - end.len())
@@ -31,22 +31,27 @@ pub(super) fn name_for(claim: &str) -> String {
         .collect()
 }
 
+/// Eight hexadecimal digits that stand for these bytes in a name.
+pub(super) fn short_digest(bytes: &[u8]) -> String {
+    let sum = digest(&SHA256, bytes);
+    let sum = sum.as_ref()[..4]
+        .iter()
+        .fold(0, |sum, byte| sum << 8 | u32::from(*byte));
+    format!("{sum:08x}")
+}
+
 impl StoredCronJob {
     /// Ignores another CronJob with the same name, which must not prevent a restore.
     pub(super) async fn find(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
         let stored = Self::read(client, namespace, claim).await?;
-        Ok(if stored.is_for(claim) {
-            stored
-        } else {
-            Self(Value::Null)
-        })
+        Ok(if stored.is_for(claim) { stored } else { Self(None) })
     }
 
     /// Fails if another CronJob has the name, because the caller would overwrite that CronJob.
     pub(super) async fn find_to_replace(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
         let stored = Self::read(client, namespace, claim).await?;
         ensure!(
-            !stored.exists() || stored.is_for(claim),
+            stored.0.is_none() || stored.is_for(claim),
             "cronjob/{} exists, but `bosun volume backup` has not written it; give it another name",
             name_for(claim)
         );
@@ -54,67 +59,64 @@ impl StoredCronJob {
     }
 
     async fn read(client: &Client, namespace: &str, claim: &str) -> Result<Self> {
-        let name = name_for(claim);
-        match client.get(&Key::new(Kind::CronJob, namespace, &name)).await {
-            Err(error) if error.is_not_found() => Ok(Self(Value::Null)),
-            found => Ok(Self(found?.to_json())),
+        match client.get_as(namespace, &name_for(claim)).await {
+            Err(error) if error.is_not_found() => Ok(Self(None)),
+            found => Ok(Self(Some(found?))),
         }
     }
 
     fn is_for(&self, claim: &str) -> bool {
-        self.0["metadata"]["annotations"][BACKUP_OF] == claim && self.keep().is_some()
-    }
-
-    pub(super) fn exists(&self) -> bool {
-        !self.0.is_null()
+        let named = self
+            .0
+            .as_ref()
+            .and_then(|stored| stored.metadata().annotations.get(BACKUP_OF));
+        named.is_some_and(|named| named == claim) && self.keep().is_some()
     }
 
     pub(super) fn secret(&self) -> Option<&str> {
-        self.container()["envFrom"][0]["secretRef"]["name"].as_str()
+        let secret = self.container()?.env_from.first()?.secret_ref.as_ref()?;
+        Some(&secret.local_object_reference.as_ref()?.name)
     }
 
     pub(super) fn image(&self) -> Option<&str> {
-        self.container()["image"].as_str()
+        Some(&self.container()?.image)
     }
 
     pub(super) fn user(&self) -> Option<i64> {
-        self.container()["securityContext"]["runAsUser"].as_i64()
+        self.container()?.security_context.as_ref()?.run_as_user
     }
 
-    pub(super) fn resources(&self) -> Option<&Value> {
-        let resources = &self.container()["resources"];
-        (!resources.as_object()?.is_empty()).then_some(resources)
+    pub(super) fn resources(&self) -> Option<&ResourceRequirements> {
+        let resources = self.container()?.resources.as_ref();
+        resources.filter(|resources| **resources != ResourceRequirements::default())
     }
 
     /// The options for `restic forget`.
     pub(super) fn keep(&self) -> Option<&str> {
-        let mut variables = self.container()["env"].as_array()?.iter();
-        variables.find(|variable| variable["name"] == "BOSUN_KEEP")?["value"].as_str()
+        backups::variable(self.container()?, KEEP_VARIABLE)
     }
 
-    pub(super) fn timeout_seconds(&self) -> Option<u64> {
-        self.job_spec()["activeDeadlineSeconds"].as_u64()
+    pub(super) fn timeout_seconds(&self) -> Option<i64> {
+        let template = cron_job::spec(self.0.as_ref()?).job_template.as_ref()?;
+        template.spec.as_ref()?.active_deadline_seconds
     }
 
     pub(super) fn is_live(&self) -> bool {
-        self.data()["persistentVolumeClaim"].is_object()
+        self.pod_spec().is_some_and(backups::reads_claim)
     }
 
     pub(super) fn freeze_seconds(&self) -> Option<u64> {
-        let annotations = &self.data()["ephemeral"]["volumeClaimTemplate"]["metadata"]["annotations"];
-        annotations[FREEZE_SECONDS].as_str()?.parse().ok()
+        let clone = backups::data_source(self.pod_spec()?)?.ephemeral.as_ref()?;
+        let metadata = clone.volume_claim_template.as_ref()?.metadata.as_ref()?;
+        metadata.annotations.get(FREEZE_SECONDS)?.parse().ok()
     }
 
-    fn job_spec(&self) -> &Value {
-        &self.0["spec"]["jobTemplate"]["spec"]
+    fn pod_spec(&self) -> Option<&PodSpec> {
+        backups::pod_spec_of(self.0.as_ref()?)
     }
 
-    fn container(&self) -> &Value {
-        &self.job_spec()["template"]["spec"]["containers"][0]
-    }
-
-    fn data(&self) -> &Value {
-        &self.job_spec()["template"]["spec"]["volumes"][0]
+    fn container(&self) -> Option<&Container> {
+        self.pod_spec()?.containers.first()
     }
 }
 

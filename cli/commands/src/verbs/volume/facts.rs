@@ -2,21 +2,57 @@
 
 use crate::output::age;
 use anyhow::Result;
-use bosun_client::Client;
+use bosun_client::{ApiError, Client};
 use bosun_core::volumes::ClaimFacts;
 use bosun_proto::Time;
+use serde::Deserialize;
 
-/// The facts of a claim. `None` while it has no volume. Servers of 0.4.0 answer with NotFound.
+/// What the servers know of claims.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Report {
+    pub(super) items: Vec<ClaimFacts>,
+    /// The lines of the cluster's history, its own last. Servers of 0.5.0 send neither this nor the format.
+    #[serde(default)]
+    pub(super) lines: Vec<String>,
+    #[serde(default)]
+    pub(super) entry_format: u32,
+}
+
+impl Report {
+    /// Servers of 0.4.0 answer with NotFound.
+    pub(super) async fn of(client: &Client, namespace: &str) -> Result<Self> {
+        let path = format!("/apis/bosun.dev/v1/namespaces/{namespace}/claims");
+        Ok(serde_json::from_value(client.document(&path).await?)?)
+    }
+
+    pub(super) async fn of_cluster(client: &Client) -> Result<Self> {
+        Ok(serde_json::from_value(
+            client.document("/apis/bosun.dev/v1/claims").await?,
+        )?)
+    }
+
+    /// `None` while the claim has no volume.
+    pub(super) fn claim(&self, name: &str) -> Option<&ClaimFacts> {
+        self.items.iter().find(|facts| facts.name == name)
+    }
+}
+
+/// The facts of a claim. `None` while it has no volume.
 pub(in crate::verbs) async fn of(
     client: &Client,
     namespace: &str,
     claim: &str,
 ) -> Result<Option<ClaimFacts>> {
-    let mut report = client
-        .document(&format!("/apis/bosun.dev/v1/namespaces/{namespace}/claims"))
-        .await?;
-    let claims: Vec<ClaimFacts> = serde_json::from_value(report["items"].take())?;
-    Ok(claims.into_iter().find(|facts| facts.name == claim))
+    Ok(Report::of(client, namespace).await?.claim(claim).cloned())
+}
+
+/// The lines of the cluster's history, its own last. Old servers know none.
+pub(super) async fn lines_of_history(client: &Client, namespace: &str) -> Result<Vec<String>> {
+    match Report::of(client, namespace).await {
+        Err(error) if error.downcast_ref().is_some_and(ApiError::is_not_found) => Ok(Vec::new()),
+        report => Ok(report?.lines),
+    }
 }
 
 /// The only node that reaches the data of a claim, if that is known.
@@ -25,8 +61,8 @@ pub(super) async fn node_of(client: &Client, namespace: &str, claim: &str) -> Op
 }
 
 /// The lines for `describe`.
-pub(in crate::verbs) fn lines(facts: &ClaimFacts, now: Time) -> [String; 4] {
-    [
+pub(in crate::verbs) fn lines(facts: &ClaimFacts, now: Time) -> Vec<String> {
+    let mut lines = vec![
         "Data:".to_owned(),
         format!(
             "  Node:         {}",
@@ -37,15 +73,26 @@ pub(in crate::verbs) fn lines(facts: &ClaimFacts, now: Time) -> [String; 4] {
             facts.used_bytes.map_or_else(|| "<not measured>".to_owned(), size)
         ),
         format!("  Last backup:  {}", last_backup(facts, now)),
-    ]
+    ];
+    if facts.next_backup_is_live {
+        lines.push("  Next backups: live, which corrupts a database".to_owned());
+    }
+    if let Some(newer) = &facts.newer_generation {
+        lines.push(format!(
+            "  Later data:   {} on node {}; see `bosun volume adopt --help`",
+            newer.directory, newer.node
+        ));
+    }
+    lines
 }
 
 /// The age of a claim's last backup, and its CronJob.
 pub fn last_backup(facts: &ClaimFacts, now: Time) -> String {
     match (&facts.backup_cron_job, facts.last_backup_time) {
         (Some(name), Some(time)) => format!(
-            "{} ago, by cronjob/{name}",
-            age::short((now.seconds - time.seconds).max(0))
+            "{} ago, by cronjob/{name}{}",
+            age::short((now.seconds - time.seconds).max(0)),
+            if facts.last_backup_is_live { ", live" } else { "" }
         ),
         (Some(name), None) => format!(
             "never; see `bosun describe cronjob {name} -n {}`",

@@ -1,21 +1,34 @@
 //! Owns `bosun volume`: backs up, restores and moves the data of claims. restic owns the format of the backups.
 
+mod adopt;
 mod backup;
 mod claim_users;
 mod cron_job;
+mod directories;
 pub mod facts;
 mod move_claim;
 mod placement;
+mod pod_specs;
 mod repository;
 mod resources;
+mod restic;
 mod restore;
+mod snapshot_choice;
 mod snapshots;
 mod swap;
 
 use crate::command_context::CommandContext;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bosun_proto::Kind;
 use clap::{Args as ClapArgs, Subcommand};
+use std::ops::ControlFlow::{self, Continue};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause between two reads of an object that a command waits for.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The reason for a shorter wait is not printed.
+const QUIET_WAIT: Duration = Duration::from_secs(3);
 
 /// The arguments of `volume`.
 #[derive(Debug, ClapArgs)]
@@ -38,6 +51,12 @@ enum Action {
     Restore(restore::Args),
     /// Move the data of a claim to another node
     Move(move_claim::Args),
+    /// Give a claim the later data that a restored cluster does not know
+    Adopt(adopt::Args),
+    /// List or delete the directories on nodes that no volume names
+    Directories(directories::Args),
+    /// Run restic on a repository, such as to repair it
+    Restic(restic::Args),
 }
 
 /// Runs the subcommand.
@@ -47,7 +66,30 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Action::Snapshots(args) => Box::pin(snapshots::run(context, args)).await,
         Action::Restore(args) => Box::pin(restore::run(context, args)).await,
         Action::Move(args) => Box::pin(move_claim::run(context, args)).await,
+        Action::Adopt(args) => Box::pin(adopt::run(context, args)).await,
+        Action::Directories(args) => Box::pin(directories::run(context, args)).await,
+        Action::Restic(args) => Box::pin(restic::run(context, args)).await,
     }
+}
+
+/// Repeats `check` for at most `timeout`, and prints the reasons with which it continues. `limit` names the timeout for people.
+async fn wait(
+    context: &CommandContext,
+    timeout: Duration,
+    limit: &str,
+    check: impl AsyncFn() -> Result<ControlFlow<(), String>>,
+) -> Result<()> {
+    let start = Instant::now();
+    let mut told = String::new();
+    while let Continue(reason) = check().await? {
+        ensure!(start.elapsed() < timeout, "{limit} is over, and {reason}");
+        if reason != told && start.elapsed() > QUIET_WAIT {
+            context.terminal.note(&format!("waiting: {reason}"));
+            told = reason;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Reads `NAME` or `pvc/NAME`. For clap's `value_parser`.

@@ -5,20 +5,21 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{StreamReceiver, StreamSender};
+use bosun_core::volumes::maintenance::RENEW;
 use bosun_proto::Resource;
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DataEnd, DialogueStart};
-use bosun_proto::core_v1::{Node, PersistentVolumeClaim};
-use bosun_proto::pod_runtime::IMAGE_CLASS;
+use bosun_proto::core_v1::{
+    Container, EmptyDirVolumeSource, Node, PersistentVolumeClaim, PodSpec, VolumeSource,
+};
 use bytes::Bytes;
 use clap::Args as ClapArgs;
-use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
 use super::claim_users::ClaimUsers;
 use super::swap::{Swap, SwapArgs};
-use super::{facts, placement, repository};
+use super::{facts, placement, pod_specs, repository};
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use crate::verbs::cordon::node_name;
@@ -61,10 +62,10 @@ pub(crate) struct Args {
 pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let swap = Swap::connect(context, &args.claim, &args.swap).await?;
     match args.to.as_deref().filter(|_| !args.swap.abort) {
-        Some(to) => {
-            swap.supervise(Box::pin(move_to(&swap, &args, node_name(to))))
-                .await
-        }
+        Some(to) => tokio::select! {
+            result = swap.supervise(Box::pin(move_to(&swap, &args, node_name(to)))) => result,
+            never = swap.renew_deadline() => match never {},
+        },
         None => swap.supervise(swap.abort()).await,
     }
 }
@@ -72,6 +73,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     let name = swap.name;
     let claim = swap.claim().await?;
+    swap.check_generation().await?;
     let Some(from) = facts::node_of(&swap.client, swap.context.namespace(), name).await else {
         bail!(
             "pvc/{name} cannot be moved, because it has no volume on a single node; see `bosun describe pvc {name}`"
@@ -83,26 +85,32 @@ async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     check_node(swap, &from, "wait for it, or use `bosun volume restore`").await?;
     check_node(swap, to, "choose another with --to").await?;
     let users = ClaimUsers::find(swap).await?;
-    let mut container = json!({
-        "name": "main",
-        "image": args.image,
-        "env": [],
-        "command": command(&["serve"]),
-        "volumeMounts": [{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}],
-    });
+    let mut container = Container {
+        name: "main".into(),
+        image: args.image.clone(),
+        command: command(&["serve"]),
+        ..Container::default()
+    };
     let user = args.user.map(i64::from);
     repository::set_user(&swap.client, swap.context.namespace(), name, user, &mut container).await?;
-    let mut filler = pod_spec(&container, &json!({"claimName": swap.incoming_name()}));
-    users.place(&mut filler, Some(to));
-    let mut reader = pod_spec(&container, &json!({"claimName": name, "readOnly": true}));
+    let mut filler = pod_spec(container.clone(), pod_specs::claim_source(&swap.incoming_name()));
+    let mut reader = pod_spec(container, pod_specs::read_only_claim_source(name));
     users.set_groups(&mut filler, args.swap.group);
     users.set_groups(&mut reader, args.swap.group);
     // The scheduler would refuse a cordoned node.
-    reader["nodeName"] = json!(from);
-    reader["tolerations"] = json!([{"operator": "Exists"}]);
+    reader.node_name.clone_from(&from);
+    pod_specs::tolerate(&mut reader, "");
 
+    let mut wanted = swap.incoming_like(&claim, format!("bosun volume move {name} --to {to}"));
+    // The claim's pods are down while the command copies, so the servers undo the move if the command dies.
+    wanted
+        .metadata_mut()
+        .annotations
+        .insert(RENEW.into(), "true".into());
     let incoming = swap
-        .begin(&format!("bosun volume move {name} --to {to}"), &claim, filler)
+        .begin(wanted, filler, async |filler| {
+            users.place(swap, filler, Some(to)).await
+        })
         .await?;
     if let Err(error) = fill_and_swap(swap, &claim, &incoming, reader).await {
         if error.is::<Busy>() {
@@ -126,15 +134,15 @@ async fn check_node(swap: &Swap<'_>, name: &str, advice: &str) -> Result<()> {
     }
 }
 
-fn pod_spec(container: &Value, claim: &Value) -> Value {
-    json!({
-        // Under an agent without root, a host process could not read the files of the containers' users.
-        "runtimeClassName": IMAGE_CLASS,
-        "restartPolicy": "Never",
-        "automountServiceAccountToken": false,
-        "containers": [container],
-        "volumes": [{"name": "data", "persistentVolumeClaim": claim}, {"name": "tmp", "emptyDir": {}}],
-    })
+fn pod_spec(container: Container, data: VolumeSource) -> PodSpec {
+    let scratch = VolumeSource {
+        empty_dir: Some(EmptyDirVolumeSource::default().into()),
+        ..VolumeSource::default()
+    };
+    let mut spec = pod_specs::of(container);
+    pod_specs::mount(&mut spec, "data", repository::DATA_PATH, data);
+    pod_specs::mount(&mut spec, "tmp", "/tmp", scratch);
+    spec
 }
 
 fn command(step: &[&str]) -> Vec<String> {
@@ -146,7 +154,7 @@ async fn fill_and_swap(
     swap: &Swap<'_>,
     claim: &PersistentVolumeClaim,
     incoming: &PersistentVolumeClaim,
-    reader_spec: Value,
+    reader_spec: PodSpec,
 ) -> Result<()> {
     let filler = &incoming.metadata().name;
     let reader = &format!("{}.outgoing", swap.name);

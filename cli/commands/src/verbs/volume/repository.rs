@@ -1,20 +1,24 @@
 //! A restic repository as a Secret describes it, and the pods that use it.
 
-use super::cron_job::StoredCronJob;
+use super::cron_job::{StoredCronJob, short_digest};
+use super::pod_specs::{self, claim_source, mount, secret_source};
 use crate::failure::UsageError;
 use crate::verbs::restricted_container;
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;
-use bosun_proto::core_v1::{Namespace, PersistentVolumeClaim, Pod, Secret};
-use bosun_proto::pod_runtime::IMAGE_CLASS;
+use bosun_core::volumes::backups::{DATA_VOLUME, set_variable};
+use bosun_proto::core_v1::{
+    Container, EnvFromSource, LocalObjectReference, Namespace, PersistentVolumeClaim, Pod, PodSpec, Secret,
+    SecretEnvSource, VolumeSource,
+};
 use bosun_proto::{Key, Kind};
 use clap::Args as ClapArgs;
-use serde_json::{Value, json};
 
 /// Where pods and snapshots have the files of a claim.
 pub(super) const DATA_PATH: &str = "/data";
 const IMAGE: &str = "restic/restic:0.18.1";
+const ADDRESS_KEY: &str = "RESTIC_REPOSITORY";
 /// The key of the Secret that names the claim with the repository's folder.
 const CLAIM_KEY: &str = "BOSUN_REPOSITORY_CLAIM";
 /// The key of the Secret that configures ssh, for `sftp:`.
@@ -46,10 +50,12 @@ pub(super) enum Location {
 /// A repository whose Secret was checked.
 pub(super) struct Repository {
     pub(super) location: Location,
-    secret: String,
+    /// Equal for all Secrets with the same address.
+    pub(super) address_digest: String,
+    pub(super) secret: String,
     has_ssh_config: bool,
     /// The image and the security context of restic's container.
-    container: Value,
+    container: Container,
 }
 
 /// restic's hostname for the snapshots of a claim. It has the namespace, so that two claims never share their retention.
@@ -85,81 +91,64 @@ impl Repository {
             let found = client.get_as::<PersistentVolumeClaim>(namespace, holder).await;
             found.with_context(|| format!("secret/{name}: {CLAIM_KEY}"))?;
         }
-        let mut container =
-            json!({"name": "restic", "image": args.image.as_deref().or(stored.image()).unwrap_or(IMAGE)});
+        let mut container = Container {
+            name: "restic".into(),
+            image: args.image.as_deref().or(stored.image()).unwrap_or(IMAGE).into(),
+            ..Container::default()
+        };
         let user = args.user.map(i64::from).or(stored.user());
         set_user(client, namespace, claim, user, &mut container).await?;
         Ok(Self {
             location,
+            address_digest: short_digest(secret.data[ADDRESS_KEY].trim_ascii_end()),
             secret: name.to_owned(),
             has_ssh_config: secret.data.contains_key(SSH_KEY),
             container,
         })
     }
 
-    /// The spec of a pod that runs `restic.sh` and then `script`. `data` is the source of a volume for [`DATA_PATH`].
-    pub(super) fn pod_spec(&self, script: &str, data: Option<Value>) -> Value {
-        let mut env = vec![
-            json!({"name": "RESTIC_CACHE_DIR", "value": "/tmp/cache"}),
-            // Without a terminal, restic shows progress only if this is set.
-            json!({"name": "RESTIC_PROGRESS_FPS", "value": "0.2"}),
-        ];
-        let mut mounts = Vec::new();
-        let mut volumes = Vec::new();
-        let mut mount = |name: &str, path: &str, mut source: Value| {
-            source["name"] = json!(name);
-            volumes.push(source);
-            mounts.push(json!({"name": name, "mountPath": path}));
+    /// The spec of a pod that runs a command in restic's image. `data` is the source of a volume for [`DATA_PATH`].
+    pub(super) fn pod_spec(&self, command: Vec<String>, data: Option<VolumeSource>) -> PodSpec {
+        let secret = SecretEnvSource {
+            local_object_reference: Some(LocalObjectReference {
+                name: self.secret.clone(),
+            }),
+            optional: None,
         };
+        let mut spec = pod_specs::of(Container {
+            command,
+            env_from: vec![EnvFromSource {
+                secret_ref: Some(secret),
+                ..EnvFromSource::default()
+            }],
+            ..self.container.clone()
+        });
+        // A Service named `restic` would add variables that begin with RESTIC_.
+        spec.enable_service_links = Some(false);
+        set_variable(&mut spec.containers[0], "RESTIC_CACHE_DIR", "/tmp/cache");
+        // Without a terminal, restic shows progress only if this is set.
+        set_variable(&mut spec.containers[0], "RESTIC_PROGRESS_FPS", "0.2");
+        // Clients of 0.5.0 read the options of a backup from its first volume.
         if let Some(data) = data {
-            mount("data", DATA_PATH, data);
+            mount(&mut spec, DATA_VOLUME, DATA_PATH, data);
         }
         // Some of restic's variables name files, such as RESTIC_CACERT.
-        mount(
-            "secret",
-            "/secret",
-            json!({"secret": {"secretName": self.secret}}),
-        );
+        mount(&mut spec, "secret", "/secret", secret_source(&self.secret, None));
         if self.has_ssh_config {
             // ssh refuses a key that others can read.
             mount(
+                &mut spec,
                 "ssh",
                 "/etc/ssh",
-                json!({"secret": {"secretName": self.secret, "defaultMode": 0o400}}),
+                secret_source(&self.secret, Some(0o400)),
             );
         }
         if let Location::Folder { claim, path } = &self.location {
-            mount(
-                "repository",
-                path,
-                json!({"persistentVolumeClaim": {"claimName": claim}}),
-            );
-            env.push(json!({"name": "BOSUN_MOUNTED_FOLDER", "value": path}));
+            mount(&mut spec, "repository", path, claim_source(claim));
+            set_variable(&mut spec.containers[0], "BOSUN_MOUNTED_FOLDER", path);
         }
-        let mut container = self.container.clone();
-        container["command"] = json!(["sh", "-c", format!("{}\n{script}", include_str!("restic.sh"))]);
-        container["envFrom"] = json!([{"secretRef": {"name": self.secret}}]);
-        container["env"] = json!(env);
-        container["volumeMounts"] = json!(mounts);
-        json!({
-            // The runtime `mixed` would run the script on the host, which has sh.
-            "runtimeClassName": IMAGE_CLASS,
-            "restartPolicy": "Never",
-            "automountServiceAccountToken": false,
-            // A Service named `restic` would add variables that begin with RESTIC_.
-            "enableServiceLinks": false,
-            "containers": [container],
-            "volumes": volumes,
-        })
+        spec
     }
-}
-
-/// Adds a variable to the container of [`Repository::pod_spec`].
-pub(super) fn set_variable(pod_spec: &mut Value, name: &str, value: &str) {
-    let variables = pod_spec["containers"][0]["env"]
-        .as_array_mut()
-        .expect("restic's container has variables");
-    variables.push(json!({"name": name, "value": value}));
 }
 
 impl Location {
@@ -171,7 +160,7 @@ impl Location {
                 .filter(|value| !value.is_empty())
                 .map(|value| String::from_utf8_lossy(value))
         };
-        let address = value("RESTIC_REPOSITORY")
+        let address = value(ADDRESS_KEY)
             .context("the key RESTIC_REPOSITORY is missing; add one such as s3:https://HOST/BUCKET")?;
         ensure!(
             secret.data.keys().any(|key| key.starts_with("RESTIC_PASSWORD")),
@@ -219,16 +208,16 @@ pub(super) async fn set_user(
     namespace: &str,
     claim: &str,
     mut user: Option<i64>,
-    container: &mut Value,
+    container: &mut Container,
 ) -> Result<()> {
     if let Ok(namespace) = client.get_as::<Namespace>("", namespace).await {
-        restricted_container::adapt(&namespace, container);
+        container.security_context = restricted_container::security_context(&namespace).map(Into::into);
     }
-    if user.is_none() && container.get("securityContext").is_some() {
+    if user.is_none() && container.security_context.is_some() {
         user = user_of_pods(client, namespace, claim).await?;
     }
     if let Some(user) = user {
-        container["securityContext"]["runAsUser"] = json!(user);
+        container.security_context.get_or_insert_default().run_as_user = Some(user);
     }
     Ok(())
 }

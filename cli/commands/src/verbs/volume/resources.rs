@@ -3,15 +3,20 @@
 use crate::verbs::cp::claim::within;
 use anyhow::Result;
 use bosun_client::{Client, Query};
+use bosun_core::kinds::persistent_volume::STORAGE;
 use bosun_proto::Kind;
-use bosun_proto::core_v1::{LimitRange, ResourceQuota};
-use serde_json::{Value, json};
+use bosun_proto::core_v1::{
+    LimitRange, PersistentVolumeClaim, PersistentVolumeClaimSpec, PodSpec, ResourceQuota,
+    VolumeResourceRequirements,
+};
+use bosun_proto::scalars::Quantity;
 
 /// restic keeps the repository's index in memory, so the default of a LimitRange is often too little.
 const RESOURCES: [(&str, &str); 2] = [("cpu", "250m"), ("memory", "512Mi")];
+const SMALLEST: &str = "1Mi";
 
 /// Sets each resource of the first container that a quota counts or a LimitRange limits.
-pub(super) async fn add_if_required(client: &Client, namespace: &str, pod_spec: &mut Value) -> Result<()> {
+pub(super) async fn add_if_required(client: &Client, namespace: &str, pod_spec: &mut PodSpec) -> Result<()> {
     // For a user who may not read these, admission says what the pod lacks.
     let quotas = client
         .list_as::<ResourceQuota>(Query::new(Kind::ResourceQuota, namespace))
@@ -35,10 +40,12 @@ pub(super) async fn add_if_required(client: &Client, namespace: &str, pod_spec: 
     let required: Vec<&String> = counted.chain(limited).collect();
     for (resource, wanted) in RESOURCES {
         if required.iter().any(|name| name.ends_with(resource)) {
-            let amount = within(&ranges, resource, wanted)?;
-            for field in ["requests", "limits"] {
-                pod_spec["containers"][0]["resources"][field][resource] = json!(amount);
-            }
+            let amount = Quantity {
+                string: within(&ranges, resource, wanted)?,
+            };
+            let resources = pod_spec.containers[0].resources.get_or_insert_default();
+            resources.requests.insert(resource.to_owned(), amount.clone());
+            resources.limits.insert(resource.to_owned(), amount);
         }
     }
     Ok(())
@@ -50,5 +57,25 @@ pub(super) async fn least_storage(client: &Client, namespace: &str) -> Result<St
         .list_as::<LimitRange>(Query::new(Kind::LimitRange, namespace))
         .await
         .unwrap_or_default();
-    within(&ranges, "storage", "1Mi")
+    within(&ranges, STORAGE, SMALLEST)
+}
+
+/// The spec of a claim with only these access modes and this request.
+pub(super) fn claim_spec(access_modes: Vec<String>, size: String) -> PersistentVolumeClaimSpec {
+    PersistentVolumeClaimSpec {
+        access_modes,
+        resources: Some(VolumeResourceRequirements {
+            requests: [(STORAGE.to_owned(), Quantity { string: size })].into(),
+            ..VolumeResourceRequirements::default()
+        }),
+        ..PersistentVolumeClaimSpec::default()
+    }
+}
+
+/// A claim without metadata, whose volume takes next to no capacity.
+pub(super) fn smallest_claim() -> PersistentVolumeClaim {
+    PersistentVolumeClaim {
+        spec: Some(claim_spec(vec!["ReadWriteOnce".to_owned()], SMALLEST.to_owned())),
+        ..PersistentVolumeClaim::default()
+    }
 }

@@ -2,26 +2,27 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use bosun_client::LogOptions;
-use bosun_core::kinds::persistent_volume_claim;
-use bosun_proto::Resource;
-use bosun_proto::core_v1::PersistentVolumeClaim;
+use anyhow::{Context as _, Result, ensure};
+use bosun_client::{LogOptions, Query};
+use bosun_core::kinds::{persistent_volume, persistent_volume_claim};
+use bosun_core::volumes::backups::{self, set_variable};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::storage_v1::StorageClass;
+use bosun_proto::{Kind, Resource};
 use clap::Args as ClapArgs;
-use serde_json::json;
 
 use super::claim_users::ClaimUsers;
 use super::repository::{self, Repository, RepositoryArgs};
+use super::snapshot_choice::{self, LATEST};
 use super::snapshots::{self, Snapshot};
 use super::swap::{Swap, SwapArgs};
-use super::{facts, placement};
+use super::{facts, placement, pod_specs, resources};
 use crate::command_context::CommandContext;
 use crate::output::age;
 use crate::output::terminal::print_line;
 use crate::verbs::cordon::node_name;
 
 const SCRIPT: &str = concat!(include_str!("new_volume.sh"), include_str!("restore.sh"));
-const LATEST: &str = "latest";
 
 /// The arguments.
 #[derive(Debug, ClapArgs)]
@@ -35,7 +36,7 @@ pub(crate) struct Args {
     /// Take the snapshot from the backups of another claim
     #[arg(long, value_name = "[NAMESPACE/]CLAIM")]
     from: Option<String>,
-    /// The node for the data [default: one that suits the claim's pods, preferably the present one]
+    /// The node for the data [default: the one that the scheduler would give the claim's pod, preferably the present one]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
     #[command(flatten)]
@@ -50,6 +51,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if args.swap.abort {
         return swap.supervise(swap.abort()).await;
     }
+    swap.check_generation().await?;
     let namespace = context.namespace();
     let source = args.from.as_deref().unwrap_or(&args.claim);
     // The CronJob of another namespace names a Secret that is not here.
@@ -57,27 +59,14 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let repository = Repository::open(&swap.client, namespace, configured, &args.repository).await?;
     let host = repository::host(namespace, source);
     let snapshots = snapshots::list(context, &swap.client, &repository, Some(&host), &swap.stop).await?;
-    let snapshot =
-        choose(&snapshots, &args.snapshot).with_context(|| format!("cannot restore the backup of {host}"))?;
+    let lines = facts::lines_of_history(&swap.client, namespace).await?;
+    let snapshot = snapshot_choice::choose(&snapshots, &args.snapshot, &lines);
+    let snapshot = snapshot.with_context(|| format!("cannot restore the backup of {host}"))?;
+    for warning in snapshot_choice::warnings(&snapshots, snapshot, &lines) {
+        context.terminal.warning(&warning);
+    }
     swap.supervise(Box::pin(restore(&swap, &args, &repository, snapshot)))
         .await
-}
-
-/// The snapshot that `--snapshot` means. The list has the oldest first.
-fn choose<'a>(snapshots: &'a [Snapshot], wanted: &str) -> Result<&'a Snapshot> {
-    if wanted == LATEST {
-        return snapshots
-            .last()
-            .context("the repository has no complete snapshot of it; --from names another claim");
-    }
-    let mut matching = snapshots
-        .iter()
-        .filter(|snapshot| !wanted.is_empty() && snapshot.id.starts_with(wanted));
-    match (matching.next(), matching.next()) {
-        (Some(snapshot), None) => Ok(snapshot),
-        (Some(_), Some(_)) => bail!("--snapshot {wanted} matches several snapshots; give more of the id"),
-        (None, _) => bail!("it has no complete snapshot {wanted:?}; `bosun volume snapshots` lists them"),
-    }
 }
 
 async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot: &Snapshot) -> Result<()> {
@@ -91,25 +80,36 @@ async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot
     let users = ClaimUsers::find(swap).await?;
     let before = match swap.find::<PersistentVolumeClaim>(name).await? {
         Some(claim) => claim,
-        None => Arc::new(claim_of(snapshot)?),
+        None => Arc::new(claim_of(swap, args, snapshot).await?),
     };
     ensure!(
         before.metadata().deletion_timestamp.is_none(),
         "pvc/{name} is being deleted; restore it when it is gone"
     );
-    let data = json!({"persistentVolumeClaim": {"claimName": swap.incoming_name()}});
-    let mut filler = repository.pod_spec(SCRIPT, Some(data));
-    repository::set_variable(&mut filler, "BOSUN_SNAPSHOT", id);
-    repository::set_variable(&mut filler, "BOSUN_DISK_BYTES", &snapshot.disk_bytes.to_string());
+    let mut filler = repository.pod_spec(
+        backups::command(SCRIPT),
+        Some(pod_specs::claim_source(&swap.incoming_name())),
+    );
+    set_variable(&mut filler.containers[0], "BOSUN_SNAPSHOT", id);
+    set_variable(
+        &mut filler.containers[0],
+        "BOSUN_DISK_BYTES",
+        &snapshot.disk_bytes.to_string(),
+    );
     users.set_groups(&mut filler, args.swap.group);
     let to = args.to.as_deref().map(node_name);
-    users.place(&mut filler, to);
     let mut command = vec![format!("bosun volume restore {name} --snapshot {id:.8}")];
     command.extend(args.from.as_ref().map(|from| format!("--from {from}")));
     command.extend(to.map(|node| format!("--to {node}")));
 
-    let incoming = swap.begin(&command.join(" "), &before, filler).await?;
-    if let Err(error) = fill_and_swap(swap, &incoming).await {
+    let incoming = swap
+        .begin(
+            swap.incoming_like(&before, command.join(" ")),
+            filler,
+            async |filler| users.place(swap, filler, to).await,
+        )
+        .await?;
+    if let Err(error) = fill_and_swap(swap, &incoming, &before).await {
         swap.undo(&incoming, error).await?;
     }
     let node = facts::node_of(&swap.client, swap.context.namespace(), name).await;
@@ -125,17 +125,66 @@ async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot
     Ok(())
 }
 
-/// A claim like the one that was backed up, so that its manifest still applies.
-fn claim_of(snapshot: &Snapshot) -> Result<PersistentVolumeClaim> {
-    let size = snapshot.claim_size.as_ref();
-    let size = size.context(
-        "the claim does not exist, and the snapshot does not have its size; create the claim first",
-    )?;
-    let spec = json!({"accessModes": snapshot.access_modes, "resources": {"requests": {"storage": size}}});
-    Ok(serde_json::from_value(json!({"metadata": {}, "spec": spec}))?)
+/// A claim like the one that was backed up, so that its manifest or chart still applies.
+async fn claim_of(swap: &Swap<'_>, args: &Args, snapshot: &Snapshot) -> Result<PersistentVolumeClaim> {
+    let mut claim = PersistentVolumeClaim::default();
+    let Some(saved) = &snapshot.origin.claim else {
+        let size = snapshot.claim_size.clone();
+        let size = size.context(
+            "the claim does not exist, and the snapshot does not have its size; create the claim first",
+        )?;
+        claim.spec = Some(resources::claim_spec(snapshot.access_modes.clone(), size));
+        return Ok(claim);
+    };
+    let namespace = swap.context.namespace();
+    // A copy under another name belongs to no chart.
+    let mut spec = if snapshot.host == repository::host(namespace, &args.claim) {
+        claim.metadata_mut().labels.clone_from(&saved.metadata().labels);
+        claim
+            .metadata_mut()
+            .annotations
+            .clone_from(&saved.metadata().annotations);
+        persistent_volume_claim::spec(saved).clone()
+    } else {
+        persistent_volume_claim::spec_for_copy(saved)
+    };
+    if let Some(class) = &spec.storage_class_name
+        && lacks_class(swap, class).await
+    {
+        swap.context.terminal.warning(&format!(
+            "this cluster has neither a StorageClass {class:?} nor a free volume of that class, so the claim gets the default class; a \
+             manifest that names {class:?} will be refused"
+        ));
+        spec.storage_class_name = None;
+        spec.selector = None;
+    }
+    claim.spec = Some(spec);
+    Ok(claim)
 }
 
-async fn fill_and_swap(swap: &Swap<'_>, incoming: &PersistentVolumeClaim) -> Result<()> {
+/// Whether a claim of this class would get no volume. A user who may not read classes learns that from the waiting pod.
+async fn lacks_class(swap: &Swap<'_>, class: &str) -> bool {
+    let classes = swap
+        .client
+        .list_as::<StorageClass>(Query::new(Kind::StorageClass, ""))
+        .await;
+    let volumes = swap
+        .client
+        .list_as::<PersistentVolume>(Query::new(Kind::PersistentVolume, ""))
+        .await;
+    let is_free = |volume: &Arc<PersistentVolume>| {
+        let spec = persistent_volume::spec(volume);
+        spec.storage_class_name == class && spec.claim_ref.is_none()
+    };
+    classes.is_ok_and(|classes| classes.iter().all(|found| found.metadata().name != class))
+        && !volumes.unwrap_or_default().iter().any(is_free)
+}
+
+async fn fill_and_swap(
+    swap: &Swap<'_>,
+    incoming: &PersistentVolumeClaim,
+    like: &PersistentVolumeClaim,
+) -> Result<()> {
     let filler = &incoming.metadata().name;
     let progress = async {
         if let Err(error) = print_output(swap, filler).await {
@@ -152,14 +201,19 @@ async fn fill_and_swap(swap: &Swap<'_>, incoming: &PersistentVolumeClaim) -> Res
     let claim = if let Some(claim) = swap.find::<PersistentVolumeClaim>(swap.name).await? {
         claim
     } else {
-        // The spec names the filled volume, so no waiting pod gets an empty one before the swap.
-        swap.create(json!({
-            "apiVersion": "v1",
-            "kind": "PersistentVolumeClaim",
-            "metadata": {"name": swap.name, "namespace": swap.context.namespace()},
-            "spec": persistent_volume_claim::spec(incoming),
-        }))
-        .await?
+        let mut claim = PersistentVolumeClaim::default();
+        let metadata = claim.metadata_mut();
+        swap.name.clone_into(&mut metadata.name);
+        swap.context.namespace().clone_into(&mut metadata.namespace);
+        metadata.labels.clone_from(&like.metadata().labels);
+        metadata.annotations.clone_from(&like.metadata().annotations);
+        // The spec names the filled volume, so no waiting pod gets an empty one or a clone before the swap.
+        let spec = claim.spec.insert(persistent_volume_claim::spec(incoming).clone());
+        spec.data_source
+            .clone_from(&persistent_volume_claim::spec(like).data_source);
+        spec.data_source_ref
+            .clone_from(&persistent_volume_claim::spec(like).data_source_ref);
+        swap.create(claim).await?
     };
     swap.stop_pods(incoming, &claim).await?;
     swap.wait_for_claim(incoming, None).await

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Fills the empty volume at /data from a snapshot. Success tells the servers that the data is complete, verified and on disk.
-# It follows restic.sh. It takes no lock, because a dead machine may have left one.
+# It follows restic.sh.
 snapshot=$BOSUN_SNAPSHOT
 check_empty
 check_room "$BOSUN_DISK_BYTES"
@@ -18,11 +18,21 @@ else
     done
     set -- "$snapshot:/data" --target /data
 fi
-restic restore --no-lock --sparse --verify "$@" &
+# The lock keeps a backup from pruning the blocks that are about to be read.
+if with_lock cat config >/dev/null; then
+    lock=--retry-lock=24h
+else
+    echo 'Cannot lock the repository, perhaps because it is read-only. A backup that prunes it meanwhile can fail this restore.' >&2
+    lock=--no-lock
+fi
+restic restore "$lock" --sparse --verify "$@" &
+# restic must get the time to remove its lock.
+trap 'kill $! 2>/dev/null && wait' EXIT
 # Other pods write to the disk meanwhile, and the files may take more room than they did on the old disk.
 while kill -0 $! 2>/dev/null; do
     sleep 0.2
     check_room 0
 done
 wait $!
+trap - EXIT
 sync -f /data

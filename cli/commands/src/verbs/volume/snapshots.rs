@@ -1,30 +1,27 @@
 //! Owns `bosun volume snapshots`: lists the complete backups in a repository. A Job reads them, because only pods may reach it.
 
-use super::facts::size;
+use super::facts::{self, size};
 use super::repository::{self, Repository, RepositoryArgs};
-use super::resources;
+use super::restic::{Runner, SHORT_TIMEOUT, generated_name};
+use super::snapshot_choice::describe_line;
 use crate::command_context::CommandContext;
 use crate::output::age;
 use crate::output::table::Table;
 use crate::output::terminal::print_lines;
 use crate::signals::Stop;
-use crate::verbs::run_command::Follower;
 use anyhow::{Context as _, Result, ensure};
 use bosun_client::Client;
-use bosun_core::kinds::persistent_volume_claim;
-use bosun_proto::core_v1::PersistentVolumeClaim;
-use bosun_proto::meta_v1::DeleteOptions;
-use bosun_proto::{Object, Time};
+use bosun_core::volumes::backups::{Origin, command, set_variable};
+use bosun_proto::Time;
 use clap::Args as ClapArgs;
-use serde_json::{Value, json};
+use serde::Deserialize;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 /// Prints one snapshot on each line. It takes no lock, because a dead machine may have left one.
 const SCRIPT: &str = "open_repository\n\
-                      interruptible restic snapshots --no-lock --json --tag complete >/tmp/snapshots\n\
+                      interruptible restic snapshots --no-lock --json --tag complete ${BOSUN_HOST:+--host \"$BOSUN_HOST\"} >/tmp/snapshots\n\
                       jq -c '.[] | {id, time, hostname, tags, bytes: .summary.total_bytes_processed}' /tmp/snapshots\n";
-/// How long the Job may take, and how long it stays if this program is killed.
-const TIMEOUT_SECONDS: u32 = 300;
 
 /// The arguments of `volume snapshots`.
 #[derive(Debug, ClapArgs)]
@@ -37,7 +34,7 @@ pub(super) struct Args {
 }
 
 /// A complete backup of a claim.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot {
     pub(super) id: String,
     pub(super) time: Time,
@@ -50,6 +47,7 @@ pub(super) struct Snapshot {
     /// What the claim has requested, such as `1Gi`.
     pub(super) claim_size: Option<String>,
     pub(super) access_modes: Vec<String>,
+    pub(super) origin: Origin,
 }
 
 /// Prints the snapshots.
@@ -64,22 +62,61 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     )
     .await?;
     let host = claim.map(|claim| repository::host(context.namespace(), claim));
-    let mut table = Table::new(["SNAPSHOT", "CLAIM", "TIME", "AGE", "SIZE"]);
-    for snapshot in list(context, client, &repository, host.as_deref(), &Stop::listen()).await? {
-        table.push(vec![
-            snapshot.id.chars().take(8).collect(),
-            snapshot.host,
-            snapshot.time.whole_seconds().to_string(),
-            age::short(context.now().seconds - snapshot.time.seconds),
-            size(snapshot.bytes),
-        ]);
-    }
+    let snapshots = list(context, client, &repository, host.as_deref(), &Stop::listen()).await?;
     ensure!(
-        !table.is_empty(),
+        !snapshots.is_empty(),
         "the repository has no complete snapshot of {}",
         host.as_deref().unwrap_or("any claim")
     );
-    Ok(print_lines(table.lines(true))?)
+    let lines = facts::lines_of_history(client, context.namespace()).await?;
+    let mut table = Table::new(["SNAPSHOT", "CLAIM", "TIME", "AGE", "SIZE", "COPY", "LINE"]);
+    for snapshot in &snapshots {
+        let copy = match (&snapshot.origin.line, snapshot.origin.is_live) {
+            (None, _) => "<unknown>",
+            (Some(_), true) => "live",
+            (Some(_), false) => "instant",
+        };
+        table.push(vec![
+            snapshot.id.chars().take(8).collect(),
+            snapshot.host.clone(),
+            snapshot.time.whole_seconds().to_string(),
+            age::short(context.now().seconds - snapshot.time.seconds),
+            size(snapshot.bytes),
+            copy.to_owned(),
+            describe_line(snapshot, &lines),
+        ]);
+    }
+    print_lines(table.lines(true))?;
+    for note in removal_notes(
+        &snapshots,
+        lines.last(),
+        &format!("--secret {} -n {}", repository.secret, context.namespace()),
+    ) {
+        context.terminal.note(&note);
+    }
+    Ok(())
+}
+
+/// Says how to remove the snapshots that no backup of this cluster expires. `options` name the repository.
+fn removal_notes(snapshots: &[Snapshot], own: Option<&String>, options: &str) -> Vec<String> {
+    let mut others: BTreeMap<Option<&String>, Vec<&str>> = BTreeMap::new();
+    for snapshot in snapshots
+        .iter()
+        .filter(|snapshot| snapshot.origin.line.as_ref() != own)
+    {
+        others
+            .entry(snapshot.origin.line.as_ref())
+            .or_default()
+            .push(&snapshot.id[..8]);
+    }
+    let note = |(line, ids): (Option<&String>, Vec<&str>)| {
+        format!(
+            "This cluster does not expire the snapshots of line {}. If no cluster needs them: bosun volume restic {options} -- forget --prune {}",
+            line.map_or("<unknown>", String::as_str),
+            ids.join(" ")
+        )
+    };
+    others.into_iter().map(note).collect()
 }
 
 /// The complete snapshots of one host or of all, the oldest first.
@@ -90,30 +127,19 @@ pub(super) async fn list(
     host: Option<&str>,
     stop: &Stop,
 ) -> Result<Vec<Snapshot>> {
-    let mut pod_spec = repository.pod_spec(SCRIPT, None);
-    resources::add_if_required(client, context.namespace(), &mut pod_spec).await?;
-    let (job, _) = Object::from_json(json!({
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"generateName": "bosun-snapshots-", "namespace": context.namespace()},
-        "spec": {
-            "backoffLimit": 0,
-            "activeDeadlineSeconds": TIMEOUT_SECONDS,
-            "ttlSecondsAfterFinished": TIMEOUT_SECONDS,
-            "template": {"spec": pod_spec},
-        },
-    }))?;
+    let mut spec = repository.pod_spec(command(SCRIPT), None);
+    set_variable(&mut spec.containers[0], "BOSUN_HOST", host.unwrap_or_default());
     context.terminal.note("Reading the repository.");
-    let key = client.create(&job, false).await?.object.key();
-    let output = RefCell::default();
-    let follower = Follower::new(context, client, stop).capturing(&output);
-    let code = follower.finish_or_cancel(&key.name).await?;
-    let with_pods = DeleteOptions {
-        propagation_policy: Some("Background".to_owned()),
-        ..DeleteOptions::default()
+    let runner = Runner {
+        context,
+        client,
+        stop,
+        timeout: SHORT_TIMEOUT,
     };
-    // The Job also expires by itself.
-    drop(client.delete(&key, with_pods).await);
+    let output = RefCell::default();
+    let code = runner
+        .run(generated_name("bosun-snapshots-"), spec, Some(&output))
+        .await?;
     let mut snapshots = Vec::new();
     for line in String::from_utf8_lossy(&output.take()).lines() {
         if code == 0 && line.starts_with('{') {
@@ -124,32 +150,27 @@ pub(super) async fn list(
         }
     }
     ensure!(code == 0, "cannot list the snapshots");
-    snapshots.retain(|snapshot| host.is_none_or(|host| host == snapshot.host));
     snapshots.sort_by_key(|snapshot| snapshot.time);
     Ok(snapshots)
 }
 
-/// The tags from which a restore can create the claim again.
-pub(super) fn tags_of(claim: &PersistentVolumeClaim) -> String {
-    let size = persistent_volume_claim::requested(claim)
-        .cloned()
-        .unwrap_or_default();
-    format!(
-        "size={size},modes={}",
-        persistent_volume_claim::spec(claim).access_modes.join("+")
-    )
+/// A line of [`SCRIPT`]'s output.
+#[derive(Deserialize)]
+struct Listed {
+    id: String,
+    time: String,
+    hostname: String,
+    tags: Vec<String>,
+    bytes: Option<u64>,
 }
 
 impl Snapshot {
     fn parse(line: &str) -> Option<Self> {
-        let fields: Value = serde_json::from_str(line).ok()?;
-        let tags = fields["tags"].as_array()?;
-        let tag = |prefix: &str| tags.iter().find_map(|tag| tag.as_str()?.strip_prefix(prefix));
+        let listed: Listed = serde_json::from_str(line).ok()?;
+        let tag = |prefix: &str| listed.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
         Some(Self {
-            id: fields["id"].as_str()?.to_owned(),
-            time: fields["time"].as_str()?.parse().ok()?,
-            host: fields["hostname"].as_str()?.to_owned(),
-            bytes: fields["bytes"].as_u64().unwrap_or_default(),
+            time: listed.time.parse().ok()?,
+            bytes: listed.bytes.unwrap_or_default(),
             disk_bytes: tag("disk=")
                 .and_then(|bytes| bytes.parse().ok())
                 .unwrap_or_default(),
@@ -159,6 +180,9 @@ impl Snapshot {
                 .flat_map(|modes| modes.split('+'))
                 .map(str::to_owned)
                 .collect(),
+            origin: Origin::of_tags(&listed.tags),
+            id: Some(listed.id).filter(|id| id.is_ascii() && id.len() >= 8)?,
+            host: listed.hostname,
         })
     }
 }

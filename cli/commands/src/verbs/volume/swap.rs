@@ -9,28 +9,29 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{ApiError, Client, PatchKind, RetryTimeout};
 use bosun_core::kinds::persistent_volume_claim::{self, COMMAND, REPLACES};
 use bosun_core::kinds::{controller_reference, is_controlled_by, pod};
-use bosun_core::volumes::maintenance::{self, INCOMING_SUFFIX, reason};
-use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
-use bosun_proto::meta_v1::{DeleteOptions, Preconditions};
+use bosun_core::volumes::backups::set_variable;
+use bosun_core::volumes::maintenance::{self, DEADLINE, INCOMING_SUFFIX, RENEW, reason};
+use bosun_proto::core_v1::{PersistentVolumeClaim, Pod, PodSpec};
+use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta, Preconditions};
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, PAUSE};
 use bosun_proto::{Key, Kind, Object, Resource};
 use clap::Args as ClapArgs;
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use serde_json::json;
+use tokio::time::sleep;
 
-use super::{repository, resources};
+use super::{POLL_INTERVAL, facts, resources};
 use crate::command_context::CommandContext;
 use crate::duration;
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use crate::verbs::pod_problems;
 
-/// The pause between two reads of an object that the command waits for.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the servers may be unavailable.
 const OUTAGE_TIMEOUT: Duration = Duration::from_mins(2);
-/// The reason for a shorter wait is not printed.
-const QUIET_WAIT: Duration = Duration::from_secs(3);
+/// How often a move asks for a new deadline.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
+/// restic needs a moment to remove its lock.
+const GRACE_SECONDS: i64 = 10;
 
 /// The options of both commands.
 #[derive(Debug, ClapArgs)]
@@ -113,19 +114,71 @@ impl<'a> Swap<'a> {
         )
     }
 
-    /// Creates the incoming claim and the pod that fills it, or finds those of an interrupted `command`. Returns the incoming claim
-    /// when the pod has started.
+    /// Keeps the servers from undoing a command whose incoming claim has a deadline. Runs until it is dropped.
+    pub(super) async fn renew_deadline(&self) -> std::convert::Infallible {
+        loop {
+            if let Ok(Some(incoming)) = self.find::<PersistentVolumeClaim>(&self.incoming_name()).await
+                && incoming.metadata().annotations.contains_key(DEADLINE)
+            {
+                let patch =
+                    json!({"metadata": {"uid": incoming.metadata().uid, "annotations": {RENEW: "true"}}});
+                // Several more attempts fit before the deadline.
+                drop(
+                    self.client
+                        .patch(&incoming.key(), PatchKind::Merge, &patch, false)
+                        .await,
+                );
+            }
+            sleep(RENEWAL_INTERVAL).await;
+        }
+    }
+
+    /// Fails if a node has later data than the claim, because the user has to choose between the two first.
+    pub(super) async fn check_generation(&self) -> Result<()> {
+        let facts = facts::of(&self.client, self.context.namespace(), self.name).await;
+        match facts.ok().flatten().and_then(|facts| facts.newer_generation) {
+            Some(newer) => bail!(newer.explain(&*self.claim().await?)),
+            None => Ok(()),
+        }
+    }
+
+    /// An incoming claim with an empty volume of the same kind as that of `like`. Its annotation names the `command`.
+    pub(super) fn incoming_like(
+        &self,
+        like: &PersistentVolumeClaim,
+        command: String,
+    ) -> PersistentVolumeClaim {
+        PersistentVolumeClaim {
+            metadata: Some(ObjectMeta {
+                name: self.incoming_name(),
+                namespace: self.context.namespace().into(),
+                annotations: [(COMMAND.to_owned(), command)].into(),
+                ..ObjectMeta::default()
+            }),
+            spec: Some(persistent_volume_claim::spec_for_copy(like)),
+            status: None,
+        }
+    }
+
+    /// Creates the incoming claim and the pod that fills it, or finds those of an interrupted command. Returns the incoming claim when
+    /// the pod has started. `place` chooses the node of a new pod.
     pub(super) async fn begin(
         &self,
-        command: &str,
-        like: &PersistentVolumeClaim,
-        filler: Value,
+        wanted: PersistentVolumeClaim,
+        mut filler: PodSpec,
+        place: impl AsyncFnOnce(&mut PodSpec) -> Result<()>,
     ) -> Result<Arc<PersistentVolumeClaim>> {
         let name = self.incoming_name();
-        let incoming = match self.interrupted(command).await? {
-            Some(incoming) => incoming,
-            None => self.create_incoming(command, like).await?,
-        };
+        let incoming =
+            if let Some(incoming) = self.interrupted(&wanted.metadata().annotations[COMMAND]).await? {
+                incoming
+            } else {
+                place(&mut filler).await?;
+                let created = self.create(wanted).await;
+                created.with_context(|| {
+                    format!("cannot create pvc/{name}, which has the copy until it is complete")
+                })?
+            };
         let starting = async {
             self.start_pod(&incoming, &name, filler).await?;
             let bound = self.find::<PersistentVolumeClaim>(&name).await?;
@@ -143,7 +196,9 @@ impl<'a> Swap<'a> {
         let Some((incoming, earlier)) = self.unfinished().await? else {
             return Ok(None);
         };
-        if incoming.metadata().deletion_timestamp.is_none() {
+        if incoming.metadata().deletion_timestamp.is_none()
+            && !persistent_volume_claim::is_restored(&incoming)
+        {
             ensure!(
                 earlier == command,
                 "`{earlier}` has not finished: repeat that command, or undo it with --abort"
@@ -174,32 +229,9 @@ impl<'a> Swap<'a> {
         Ok(Some((incoming, command)))
     }
 
-    async fn create_incoming(
-        &self,
-        command: &str,
-        like: &PersistentVolumeClaim,
-    ) -> Result<Arc<PersistentVolumeClaim>> {
-        let name = self.incoming_name();
-        let spec = persistent_volume_claim::spec(like);
-        let manifest = json!({
-            "apiVersion": "v1",
-            "kind": "PersistentVolumeClaim",
-            "metadata": {"name": name, "namespace": self.context.namespace(), "annotations": {COMMAND: command}},
-            "spec": {
-                "accessModes": spec.access_modes,
-                "resources": spec.resources,
-                "selector": spec.selector,
-                "storageClassName": spec.storage_class_name,
-                "volumeMode": spec.volume_mode,
-            },
-        });
-        let created = self.create(manifest).await;
-        created.with_context(|| format!("cannot create pvc/{name}, which has the copy until it is complete"))
-    }
-
     /// Creates an object.
-    pub(super) async fn create<R: Resource>(&self, manifest: Value) -> Result<Arc<R>> {
-        let created = self.client.create(&Object::from_json(manifest)?.0, false).await?;
+    pub(super) async fn create<R: Resource + Into<Object>>(&self, object: R) -> Result<Arc<R>> {
+        let created = self.client.create(&object.into(), false).await?;
         R::from_object(&created.object)
             .cloned()
             .context("the server has answered with another kind")
@@ -210,25 +242,32 @@ impl<'a> Swap<'a> {
         &self,
         incoming: &PersistentVolumeClaim,
         name: &str,
-        mut spec: Value,
+        mut spec: PodSpec,
     ) -> Result<()> {
         let namespace = self.context.namespace();
         if self.own_pod(incoming, name).await?.is_none() {
             resources::add_if_required(&self.client, namespace, &mut spec).await?;
             let bytes = persistent_volume_claim::requested_bytes(incoming).to_string();
-            repository::set_variable(&mut spec, "BOSUN_CLAIM_BYTES", &bytes);
-            spec["terminationGracePeriodSeconds"] = json!(1);
-            spec["containers"][0]["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-            let metadata = json!({
-                "name": name,
-                "namespace": namespace,
-                "ownerReferences": [controller_reference(Kind::PersistentVolumeClaim, incoming.metadata())],
+            set_variable(&mut spec.containers[0], "BOSUN_CLAIM_BYTES", &bytes);
+            spec.termination_grace_period_seconds = Some(GRACE_SECONDS);
+            spec.containers[0].termination_message_policy = "FallbackToLogsOnError".into();
+            let metadata = ObjectMeta {
+                name: name.into(),
+                namespace: namespace.into(),
+                owner_references: vec![controller_reference(
+                    Kind::PersistentVolumeClaim,
+                    incoming.metadata(),
+                )]
+                .into(),
                 // So the pod fails with its node, and the command does not wait for the node.
-                "annotations": {ON_NODE_LOSS_ANNOTATION: PAUSE},
-            });
-            self.create::<Pod>(
-                json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}),
-            )
+                annotations: [(ON_NODE_LOSS_ANNOTATION.to_owned(), PAUSE.to_owned())].into(),
+                ..ObjectMeta::default()
+            };
+            self.create(Pod {
+                metadata: Some(metadata),
+                spec: Some(spec.into()),
+                status: None,
+            })
             .await?;
         }
         self.wait(async || {
@@ -292,6 +331,10 @@ impl<'a> Swap<'a> {
             if is_swapped(&claim, incoming) {
                 return Ok(Break(()));
             }
+            ensure!(
+                claim.metadata().deletion_timestamp.is_none(),
+                "somebody has deleted the claim"
+            );
             self.working_pod(incoming, &self.incoming_name()).await?;
             Ok(match maintenance::condition(&claim) {
                 Some(condition) if Some(condition.reason.as_str()) == enough => Break(()),
@@ -319,12 +362,16 @@ impl<'a> Swap<'a> {
                 self.way_out()
             );
         }
-        ensure!(
-            self.has_happened(incoming).await?,
-            "pvc/{} is unchanged: {error:#}",
-            self.name
-        );
-        Ok(())
+        match self.find::<PersistentVolumeClaim>(self.name).await? {
+            Some(claim) if is_swapped(&claim, incoming) => Ok(()),
+            Some(claim) if claim.metadata().deletion_timestamp.is_none() => {
+                bail!("pvc/{} is unchanged: {error:#}", self.name)
+            }
+            Some(_) | None => bail!(
+                "the command was undone, and there is no pvc/{}: {error:#}",
+                self.name
+            ),
+        }
     }
 
     /// Carries out `--abort`.
@@ -340,9 +387,11 @@ impl<'a> Swap<'a> {
             !self.has_happened(&incoming).await?,
             "cannot undo `{command}`, because it has just finished"
         );
-        Ok(print_line(&format!(
-            "pvc/{name} is unchanged: `{command}` was undone"
-        ))?)
+        print_line(&format!("pvc/{name} is unchanged: `{command}` was undone"))?;
+        if let Err(later_data) = self.check_generation().await {
+            self.context.terminal.warning(&later_data.to_string());
+        }
+        Ok(())
     }
 
     async fn has_happened(&self, incoming: &PersistentVolumeClaim) -> Result<bool> {
@@ -407,20 +456,7 @@ impl<'a> Swap<'a> {
 
     /// Repeats `check` for at most `--pod-timeout`, and prints the reasons with which it continues.
     pub(super) async fn wait(&self, check: impl AsyncFn() -> Result<ControlFlow<(), String>>) -> Result<()> {
-        let start = Instant::now();
-        let mut told = String::new();
-        while let Continue(reason) = check().await? {
-            ensure!(
-                start.elapsed() < self.args.pod_timeout,
-                "--pod-timeout is over, and {reason}"
-            );
-            if reason != told && start.elapsed() > QUIET_WAIT {
-                self.context.terminal.note(&format!("waiting: {reason}"));
-                told = reason;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        super::wait(self.context, self.args.pod_timeout, "--pod-timeout", check).await
     }
 
     /// Says where the data is that the claim had before the swap.

@@ -131,7 +131,7 @@ pub trait Runtime: Send + Sync + 'static {
     }
 
     /// Waits until the server of the NFS export at `path` has all that ended containers have written. Takes as long as the server does
-    /// not answer.
+    /// not answer. Fails with `NotFound` if the export has to be mounted again first.
     fn flush_export(&self, _path: &Path) -> impl Future<Output = std::io::Result<()>> + Send {
         std::future::ready(Err(std::io::ErrorKind::Unsupported.into()))
     }

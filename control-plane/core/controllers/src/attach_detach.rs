@@ -75,6 +75,10 @@ impl Controller for AttachDetachController {
         }
         let mut staying = Vec::new();
         if let Some(volume) = snapshot.find_key::<PersistentVolume>(key) {
+            // Any attachment may be in use.
+            if !holders::is_readable(volume) {
+                return plan;
+            }
             for holder in holders::of(volume).into_iter().filter(|holder| !holder.fenced) {
                 if !is_cut_off_by_detach(snapshot, volume, &holder) {
                     staying.push(holder);

@@ -45,7 +45,8 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
 fn of_holders(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let volumes = match (&change.old, &change.new) {
         (Some(Object::PersistentVolume(old)), Some(Object::PersistentVolume(new)))
-            if volume_holder::of(old) != volume_holder::of(new) =>
+            if volume_holder::of(old) != volume_holder::of(new)
+                || volume_holder::is_readable(old) != volume_holder::is_readable(new) =>
         {
             vec![new]
         }

@@ -84,7 +84,7 @@ impl Rules for PersistentVolume {
             external_deletion::mark(self);
         }
         // Only a proof changes the holders.
-        volume_holder::set(self, &volume_holder::of(stored));
+        volume_holder::keep_stored(self, stored);
     }
 
     /// The phase is not taken from the client: only a volume that a claim of this cluster has had may lose its data.

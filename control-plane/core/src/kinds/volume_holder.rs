@@ -5,7 +5,9 @@ use bosun_proto::{Object, Resource};
 use serde::{Deserialize, Serialize};
 
 /// The annotation with the holders, as a list in JSON.
-const ANNOTATION: &str = "bosun.dev/holders";
+pub(crate) const ANNOTATION: &str = "bosun.dev/holders";
+/// The value by which an operator gives up an unreadable record. It is unreadable too, until the controller has rebuilt the record.
+pub(crate) const REBUILD: &str = "rebuild";
 
 /// A node whose kernel may write to a volume, or have it mounted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,9 +18,12 @@ pub struct Holder {
     /// The claim is for many nodes, so the holder keeps no pod waiting. It only says how long a CSI volume stays attached.
     #[serde(skip_serializing_if = "is_default")]
     pub shared: bool,
-    /// The number of the order to release the volume; 0 while the volume is in use.
+    /// The number of the order to release the volume, or to flush it if other writers go on; 0 without an order.
     #[serde(skip_serializing_if = "is_default")]
     pub order: u64,
+    /// How many pods on the node write to the NFS export. If the node has fewer, a writer has ended, and no order covers it yet.
+    #[serde(skip_serializing_if = "is_default")]
+    pub writers: usize,
     /// The node can write no more, but may still have a stale mount.
     #[serde(skip_serializing_if = "is_default")]
     pub fenced: bool,
@@ -34,11 +39,44 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// The holders of a volume.
+/// The known holders of a volume. An empty list means that the volume is free only if the record [is readable](is_readable).
 pub fn of(volume: &PersistentVolume) -> Vec<Holder> {
-    let text = volume.metadata().annotations.get(ANNOTATION);
-    let parsed = text.and_then(|text| serde_json::from_str(text).ok());
-    parsed.unwrap_or_default()
+    read(volume).unwrap_or_default()
+}
+
+/// Whether the holders of a volume are known. If not, any node may write to the volume.
+pub fn is_readable(volume: &PersistentVolume) -> bool {
+    read(volume).is_some()
+}
+
+/// Whether an operator has given up the record.
+pub(crate) fn awaits_rebuild(volume: &PersistentVolume) -> bool {
+    text(volume).is_some_and(|text| text == REBUILD)
+}
+
+fn read(volume: &PersistentVolume) -> Option<Vec<Holder>> {
+    let Some(text) = text(volume) else {
+        return Some(Vec::new());
+    };
+    let holders: Vec<Holder> = serde_json::from_str(text).ok()?;
+    let names_nodes = holders.iter().all(|holder| !holder.node.is_empty());
+    names_nodes.then_some(holders)
+}
+
+fn text(volume: &PersistentVolume) -> Option<&String> {
+    volume.metadata().annotations.get(ANNOTATION)
+}
+
+/// Undoes a client's change of the record, unless the client gives up an unreadable record.
+pub(super) fn keep_stored(volume: &mut PersistentVolume, stored: &PersistentVolume) {
+    if awaits_rebuild(volume) && !is_readable(stored) {
+        return;
+    }
+    let annotations = &mut volume.metadata_mut().annotations;
+    match text(stored) {
+        Some(text) => annotations.insert(ANNOTATION.to_owned(), text.clone()),
+        None => annotations.remove(ANNOTATION),
+    };
 }
 
 /// The holders before or after a change; none if the object is missing or no volume.

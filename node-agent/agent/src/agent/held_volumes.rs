@@ -17,8 +17,8 @@ use chrono::TimeDelta;
 use tokio::time::timeout;
 
 use super::{Agent, report_event};
-use crate::pod::PodRecord;
 use crate::pod::lifecycle::Note;
+use crate::pod::{Cause, PodRecord};
 use crate::sync::is_removed;
 use crate::volumes::flushes::Flushes;
 use crate::volumes::nfs_exports::Export;
@@ -211,7 +211,7 @@ impl<R: Runtime> Agent<R> {
             .chain(ordered)
             .filter_map(|(reason, export)| Some((reason, export.clone()?)))
             .collect();
-        self.held_volumes.flushes.want(wanted, &self.runtime);
+        self.held_volumes.flushes.want(wanted, &self.host, &self.runtime);
     }
 
     fn is_released(&self, used: &VolumeUse) -> bool {
@@ -240,7 +240,8 @@ impl<R: Runtime> Agent<R> {
         }
     }
 
-    /// An order comes after the pods of its state, so a pod that the servers still want only reads the volume.
+    /// An order comes after the pods of its state, so it does not cover a pod that the servers have as unfinished. Such a pod only reads
+    /// the volume, or its end brings another order. So no new pod waits for the grace period of a deleted pod.
     fn may_have_old_writer(&self, volume: &str) -> bool {
         let has_unknown_volumes = |record: &PodRecord| {
             let namespace = &record.pod.metadata().namespace;
@@ -248,7 +249,7 @@ impl<R: Runtime> Agent<R> {
             is_removed(record) && claims_of(&record.pod).any(|claim| is_unknown(&claim.name))
         };
         let mut uses = self.held_volumes.uses.iter();
-        uses.any(|used| used.volume == volume && self.is_ending(used))
+        uses.any(|used| used.volume == volume && self.is_ending(used) && !self.is_in_grace_period(used))
             || self.pods.has_recovered()
             || !self.after_restore.dying.is_empty()
             || self.pods.records.values().any(has_unknown_volumes)
@@ -257,6 +258,14 @@ impl<R: Runtime> Agent<R> {
     fn is_ending(&self, used: &VolumeUse) -> bool {
         let record = self.pods.records.get(used.pod_uid.as_str());
         record.is_none_or(|record| record.stopped || record.ending.is_some())
+    }
+
+    fn is_in_grace_period(&self, used: &VolumeUse) -> bool {
+        let record = self.pods.records.get(used.pod_uid.as_str());
+        let ending = record
+            .filter(|record| !record.stopped)
+            .and_then(|record| record.ending);
+        ending.is_some_and(|ending| ending.cause == Cause::Deleted)
     }
 
     fn is_mounted_by_driver(&self, volume: &str) -> bool {

@@ -64,6 +64,8 @@ struct Script {
     before_pods: Option<Event>,
     after_pods: Option<Event>,
     nfs_answers: bool,
+    /// Containers end only by SIGKILL.
+    ignores_term: bool,
     /// The numbers of the answered orders to release volumes.
     released: Vec<u64>,
     /// The reason of each condition, as last reported.
@@ -347,6 +349,9 @@ impl Runtime for Instantly {
             },
             id,
         );
+        if signal != StopSignal::Kill && self.script.lock().unwrap().ignores_term {
+            return;
+        }
         let ended = Ended {
             exit_code: 137,
             signal: 9,
@@ -426,6 +431,7 @@ fn spawn_rig_with(seed: u64) -> Shared {
         before_pods: None,
         after_pods: None,
         nfs_answers: false,
+        ignores_term: false,
         released: Vec::new(),
         conditions: BTreeMap::new(),
         shutdown: Shutdown::default(),

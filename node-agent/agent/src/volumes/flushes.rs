@@ -1,15 +1,19 @@
 //! The flushes of NFS exports that are under way or done. Each is repeated until it succeeds.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_host::Host;
 use bosun_proto::Backoff;
 use bosun_runtime::Runtime;
 use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
 use tokio::time::sleep;
+
+use super::nfs_exports::NfsExports;
 
 /// The pauses after a flush has failed.
 const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
@@ -24,10 +28,10 @@ impl<K: Ord> Flushes<K> {
 
     /// Starts the wanted flushes, each with the path of its export, and forgets all others. So a flush counts only if it was wanted
     /// without a break.
-    pub(crate) fn want<R: Runtime>(&mut self, wanted: BTreeMap<K, String>, runtime: &Arc<R>) {
+    pub(crate) fn want<R: Runtime>(&mut self, wanted: BTreeMap<K, String>, host: &Host, runtime: &Arc<R>) {
         self.0.retain(|key, _| wanted.contains_key(key));
         for (key, export) in wanted {
-            let start = || Some(flush(Arc::clone(runtime), export).boxed());
+            let start = || Some(flush(host.clone(), Arc::clone(runtime), export).boxed());
             self.0.entry(key).or_insert_with(start);
         }
     }
@@ -48,10 +52,27 @@ impl<K: Ord> Flushes<K> {
     }
 }
 
-async fn flush<R: Runtime>(runtime: Arc<R>, export: String) {
+async fn flush<R: Runtime>(host: Host, runtime: Arc<R>, export: String) {
     let mut pauses = RETRY_PAUSES;
     while let Err(error) = runtime.flush_export(Path::new(&export)).await {
         tracing::warn!(%error, export, "cannot flush an NFS export, so its volume cannot move; retrying");
+        if error.kind() == ErrorKind::NotFound {
+            mount_again(&host, &export).await;
+        }
         sleep(pauses.next()).await;
+    }
+}
+
+/// Only a mount shows whether the server answers.
+async fn mount_again(host: &Host, export: &str) {
+    let exports = NfsExports::new(host);
+    let path = export.to_owned();
+    let mounting = host.workers.run("bosun-flush", move || exports.provide_at(&path));
+    if let Err(error) = mounting.await.unwrap_or_else(|error| Err(error.to_string())) {
+        tracing::warn!(
+            error,
+            export,
+            "cannot mount an NFS export again for its flush; if the export is gone for good, remove its mount point with rmdir"
+        );
     }
 }

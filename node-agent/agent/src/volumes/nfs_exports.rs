@@ -1,7 +1,6 @@
 //! Exports of NFS servers, mounted on this node, from where containers get them. Never removes a file: what is below a mount point
 //! belongs to the server.
 
-use std::io;
 use std::net::Ipv6Addr;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,15 +8,17 @@ use std::sync::Arc;
 
 use bosun_host::{Disk, Host};
 use bosun_proto::core_v1::NfsVolumeSource;
-use bosun_runtime::linux::mounts::{is_mounted, unmount_stale};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use bosun_runtime::linux::nfs_mount;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 /// Where they are mounted. Not in the data directory, because people and `bosun run` remove that with all that is in it.
 const ROOT: &str = "/run/bosun-nfs";
-/// How many bytes of a name go into one directory. With [`CONTINUED`], that is as long as the kernel allows.
+/// How many bytes of a name go into one directory. With [`CONTINUED`] or the suffix of a mark, that is as long as the kernel allows.
 const NAME_BYTES_MAX: usize = 254;
 /// Ends the name of a directory in which the name of a mount point goes on. No encoded name has it.
 const CONTINUED: &str = "+/";
+/// The options of all mounts begin with these.
+const FIRST_OPTIONS: &str = "nosuid,nodev";
 
 /// What is mounted, and how.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +38,7 @@ impl Export {
             path,
             read_only,
         } = volume;
-        let mut all = vec!["nosuid", "nodev"];
+        let mut all = vec![FIRST_OPTIONS];
         all.extend(options.iter().map(String::as_str));
         all.extend(read_only.then_some("ro"));
         Self {
@@ -72,6 +73,17 @@ impl Export {
             rest = tail;
         }
         path + &rest
+    }
+
+    /// The inverse of [`Self::relative_path`].
+    fn from_relative_path(path: &str) -> Option<Self> {
+        let joined = path.replace(CONTINUED, "");
+        let name = percent_decode_str(&joined).decode_utf8().ok()?;
+        let (source, more_options) = name.rsplit_once(&format!(" {FIRST_OPTIONS}"))?;
+        Some(Self {
+            source: source.to_owned(),
+            options: format!("{FIRST_OPTIONS}{more_options}"),
+        })
     }
 
     /// What pods show until its server answers.
@@ -111,19 +123,29 @@ impl NfsExports {
         let source = &export.source;
         let path = format!("{}/{}", self.root, export.relative_path());
         let mount_point = Path::new(&path);
-        let is_mounted = unmount_stale(mount_point)
-            .map_err(io::Error::from)
-            .and_then(|()| self.disk.create_directory(mount_point))
-            .and_then(|()| is_mounted(mount_point));
-        if is_mounted.map_err(|error| format!("{source} cannot be mounted at {path}: {error}"))? {
-            return Ok(path);
+        let failed = |error| format!("{source} cannot be mounted at {path}: {error}");
+        if !nfs_mount::prepare(&*self.disk, mount_point).map_err(failed)? {
+            self.mount(export, &path)?;
         }
+        nfs_mount::mark_used(mount_point).map_err(failed)?;
+        Ok(path)
+    }
+
+    /// Like [`Self::provide`], for the export with this mount point. The record of a use has only that path.
+    pub(crate) fn provide_at(&self, path: &str) -> Result<String, String> {
+        let relative = path.strip_prefix(&format!("{}/", self.root));
+        let export = relative.and_then(Export::from_relative_path);
+        self.provide(&export.ok_or_else(|| format!("{path} is no mount point of the agent"))?)
+    }
+
+    fn mount(&self, export: &Export, path: &str) -> Result<(), String> {
+        let source = &export.source;
         let mounting = Command::new(&self.program)
-            .args(export.arguments(&path))
+            .args(export.arguments(path))
             .stdin(Stdio::null())
             .output();
         match mounting {
-            Ok(output) if output.status.success() => Ok(path),
+            Ok(output) if output.status.success() => Ok(()),
             Ok(output) => {
                 let problem = String::from_utf8_lossy(&output.stderr);
                 Err(format!("{source} cannot be mounted: {}", problem.trim()))
@@ -174,6 +196,38 @@ mod tests {
             );
         }
         assert!(!path(200).contains('/'), "short ones stay as they are");
+    }
+
+    #[test]
+    fn the_mount_point_names_its_export() {
+        let options = ["vers=4.2".to_owned(), FIRST_OPTIONS.to_owned()];
+        for server in ["fe80::1", "a b+/ nosuid,nodev", &"a.".repeat(300)] {
+            let export = export(server, true, &options);
+            assert_eq!(Export::from_relative_path(&export.relative_path()), Some(export));
+        }
+    }
+
+    /// The program `true` leaves a bare directory, as `umount -l` does.
+    #[test]
+    fn a_bare_mount_point_is_flushed_only_if_no_pod_has_got_the_export() {
+        let directory = tempfile::tempdir().unwrap();
+        let exports = |program: &str| NfsExports {
+            disk: Host::system().disk,
+            root: format!("{}/nfs", directory.path().display()),
+            program: program.to_owned(),
+        };
+        let export = export(&"a".repeat(500), false, &[]);
+        let path = format!("{}/{}", exports("").root, export.relative_path());
+        let flush = || nfs_mount::flush(Path::new(&path)).map_err(|error| error.kind());
+        assert_eq!(flush(), Ok(()));
+        for _ in 0..2 {
+            exports("false").provide(&export).unwrap_err();
+            assert_eq!(flush(), Ok(()));
+        }
+        assert_eq!(exports("true").provide_at(&path).as_ref(), Ok(&path));
+        assert_eq!(flush(), Err(std::io::ErrorKind::NotFound));
+        exports("false").provide_at(&path).unwrap_err();
+        assert_eq!(flush(), Err(std::io::ErrorKind::NotFound));
     }
 
     #[test]

@@ -15,6 +15,7 @@ pub(crate) mod mirror;
 pub mod mounts;
 pub(crate) mod namespace_pause;
 pub mod namespaces;
+pub mod nfs_mount;
 pub mod node_limits;
 pub(crate) mod oom_kills;
 pub mod oom_score;

@@ -4,15 +4,10 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use bosun_host::Host;
 use bosun_launcher::path_of;
-use rustix::fs::{
-    AtFlags, CWD, FileType, Gid, Mode, OFlags, ResolveFlags, StatxFlags, Uid, chmod, fstat, mkdirat, open,
-    openat, openat2, stat, statfs, statx, sync, syncfs,
-};
+use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat};
 use rustix::io::Errno;
-use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
-use rustix::thread::{set_thread_res_gid, set_thread_res_uid};
+use rustix::mount::{MoveMountFlags, mount_bind_recursive, move_mount};
 
 use super::mirror;
 
@@ -105,55 +100,6 @@ pub(crate) fn open_beneath(root: &OwnedFd, path: &str) -> Result<OwnedFd, Errno>
 /// Whether a directory is a mount point: then its device differs from its parent's.
 pub fn is_mounted(path: &Path) -> io::Result<bool> {
     Ok(stat(path)?.st_dev != stat(path.parent().unwrap_or(path))?.st_dev)
-}
-
-/// Unmounts a directory that does not exist any more on its NFS server, so that the one that has replaced it can be mounted.
-/// Containers keep their own mounts.
-pub fn unmount_stale(path: &Path) -> Result<(), Errno> {
-    // `stat` would answer from the attribute cache for 30 to 60 s (nfs(5)).
-    let attributes = statx(CWD, path, AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS);
-    if matches!(attributes, Err(Errno::STALE)) {
-        unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?;
-    }
-    Ok(())
-}
-
-/// [`crate::Runtime::flush_export`]
-pub(crate) async fn flush_export(host: Host, path: PathBuf) -> io::Result<()> {
-    let flush = move || {
-        match open_export(&path) {
-            Err(Errno::ACCESS | Errno::PERM) => {
-                tracing::warn!(path = %path.display(), "cannot open an NFS export, so all file systems are synced");
-                sync();
-            }
-            root => syncfs(root?)?,
-        }
-        // The last request of a killed process may still be in the socket. This request is never cached, and queues behind it.
-        statfs(&path).map(drop)
-    };
-    match host.workers.run("bosun-flush", flush).await? {
-        // It was never mounted, or the server has answered with a refusal.
-        Err(Errno::NOENT | Errno::STALE | Errno::ACCESS) => Ok(()),
-        flushed => Ok(flushed?),
-    }
-}
-
-/// Opens the root of an export, as its owner if the server squashes root.
-fn open_export(path: &Path) -> Result<OwnedFd, Errno> {
-    let root = open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
-    let reopen = || openat(&root, ".", OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
-    match reopen() {
-        Err(Errno::ACCESS | Errno::PERM) => {}
-        opened => return opened,
-    }
-    let owner = fstat(&root)?;
-    let as_owner = || {
-        set_thread_res_gid(None, Gid::from_raw(owner.st_gid), None)?;
-        set_thread_res_uid(None, Uid::from_raw(owner.st_uid), None)?;
-        reopen()
-    };
-    // Each thread has its own ids, and this thread does nothing else.
-    std::thread::scope(|scope| scope.spawn(as_owner).join()).expect("system calls do not panic")
 }
 
 /// Creates a mount point, since a mount needs something to cover. It stays on the node, empty.

@@ -34,7 +34,7 @@ use crate::containerd::{check_name_servers, pod_isolation};
 use crate::error::{RuntimeError, StreamError};
 use crate::interface::{Cleanup, Runtime, VolumeCopy};
 use crate::lease_enforcement;
-use crate::linux::mounts::flush_export;
+use crate::linux::nfs_mount::flush_export;
 use crate::linux::orphans;
 use crate::linux::usage::Usage;
 use crate::logs::{LogRequest, LogStream};

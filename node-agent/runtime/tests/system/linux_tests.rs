@@ -1,6 +1,6 @@
-//! The parts of `bosun_runtime::linux` that need privileges: init processes, namespaces, programs in memory, and changes of the user.
+//! The parts of `bosun_runtime::linux` that need privileges: init processes, namespaces, mounts, programs in memory, and changes of the user.
 
-use std::io::pipe;
+use std::io::{ErrorKind, pipe};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -11,10 +11,36 @@ use bosun_runtime::linux::init_process::{InitProcess, InitProgram};
 use bosun_runtime::linux::join_program::JoinProgram;
 use bosun_runtime::linux::memfd::executable;
 use bosun_runtime::linux::namespaces::{OwnNamespaces, enter_new, on_own_thread};
+use bosun_runtime::linux::nfs_mount;
 use bosun_runtime::linux::proc::read_proc;
 use bosun_runtime_testing::machine::{require_namespaces, require_root};
+use rustix::fs::rmdir;
+use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 use rustix::process::{WaitOptions, waitpid};
 use rustix::thread::UnshareFlags;
+
+#[test]
+fn the_flush_of_a_detached_export_fails_until_it_is_mounted_again() {
+    require_namespaces();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("export");
+    let flushing = on_own_thread(&Host::system(), move || {
+        enter_new(UnshareFlags::NEWNS)?;
+        let disk = Host::system().disk;
+        for _ in 0..2 {
+            assert!(!nfs_mount::prepare(&*disk, &path).unwrap());
+            mount("export", &path, "tmpfs", MountFlags::empty(), None).unwrap();
+            nfs_mount::mark_used(&path).unwrap();
+            assert!(nfs_mount::prepare(&*disk, &path).unwrap());
+            nfs_mount::flush(&path).unwrap();
+            unmount(&path, UnmountFlags::DETACH).unwrap();
+            assert_eq!(nfs_mount::flush(&path).unwrap_err().kind(), ErrorKind::NotFound);
+        }
+        rmdir(&path).unwrap();
+        nfs_mount::flush(&path).map_err(|error| error.to_string())
+    });
+    assert_eq!(flushing, Ok(()));
+}
 
 /// Starts init in new namespaces. Returns its status in /proc.
 fn status_of_init(uid: u32) -> Result<String, String> {

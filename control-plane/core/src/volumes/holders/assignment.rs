@@ -6,9 +6,11 @@ use bosun_proto::core_v1::{Node, NodeLossPolicy, PersistentVolume, PersistentVol
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, WAIT};
 use bosun_proto::{Object, Resource};
 
+use super::ended_writers::owes_flush;
 use super::usage::{Access, access, holder, using_nodes};
-use super::{add, are_in_force, of};
-use crate::kinds::{node, pod, volume_holder};
+use super::{add, are_in_force, is_readable, of};
+use crate::kinds::volume_holder::{self, ANNOTATION, REBUILD};
+use crate::kinds::{node, pod};
 use crate::state::{Snapshot, Write};
 use crate::volumes::ClaimOnNode;
 
@@ -68,6 +70,9 @@ impl AllowedNodes {
 
 /// Which proof the pod waits for. Follows the name of the claim.
 fn why_waiting(snapshot: &Snapshot, pod: &Pod, volume: &PersistentVolume, access: Access) -> Option<String> {
+    if !is_readable(volume) {
+        return Some(why_unreadable(volume));
+    }
     if access == Access::Shared {
         return None;
     }
@@ -91,13 +96,24 @@ fn why_waiting(snapshot: &Snapshot, pod: &Pod, volume: &PersistentVolume, access
         }
         // Under a watchdog, `stop` is no consent to lost writes.
         let needs_release = !takes_the_risk || holder.watchdog_seconds > 0;
-        (needs_release && !using.contains(name)).then(|| {
+        let is_releasing = using
+            .get(name)
+            .is_none_or(|&writers| access == Access::NfsWriter && owes_flush(snapshot, holder, writers));
+        (needs_release && is_releasing).then(|| {
             format!(
                 "is being released by node {name}: if that does not end, check that the node reaches the storage, or restart its \
                  machine"
             )
         })
     })
+}
+
+fn why_unreadable(volume: &PersistentVolume) -> String {
+    format!(
+        "may be in use on any node, because the annotation {ANNOTATION} of its volume is unreadable: restart or switch off the \
+         machines that may still write for an earlier pod, then run `bosun annotate --overwrite pv {} {ANNOTATION}={REBUILD}`",
+        volume.metadata().name
+    )
 }
 
 /// The volumes of a pod that get a holder with its assignment. The controller adds shared holders afterwards, so that the assignments of
@@ -124,7 +140,8 @@ pub fn record(
     policy: Option<&NodeLossPolicy>,
     writes: &mut Vec<Write>,
 ) {
-    for (stored, access) in recorded_volumes(snapshot, pod, claims) {
+    for (stored, access) in recorded_volumes(snapshot, pod, claims).filter(|(volume, _)| is_readable(volume))
+    {
         let key = stored.key();
         let earlier = writes.iter().position(|write| write.key() == key);
         let mut volume = match earlier.map(|position| writes.remove(position)) {

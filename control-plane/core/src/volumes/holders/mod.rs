@@ -2,6 +2,7 @@
 //! docs/design/fencing.md has the rules, and why they are enough.
 
 mod assignment;
+mod ended_writers;
 mod proofs;
 mod usage;
 
@@ -14,7 +15,7 @@ use bosun_proto::{Object, Resource, Time};
 use crate::kinds::{node, volume_holder};
 use crate::state::{Snapshot, Write};
 
-pub use crate::kinds::volume_holder::{Holder, of};
+pub use crate::kinds::volume_holder::{Holder, is_readable, of};
 pub(super) use assignment::AllowedNodes;
 pub use assignment::record;
 pub(crate) use assignment::recorded_volumes;
@@ -31,12 +32,15 @@ pub(crate) fn are_in_force(snapshot: &Snapshot) -> bool {
 
 /// Whether some node may still write to the volume.
 pub fn is_held(volume: &PersistentVolume) -> bool {
-    of(volume).iter().any(|holder| !holder.fenced)
+    !is_readable(volume) || of(volume).iter().any(|holder| !holder.fenced)
 }
 
-/// Whether the release is ordered, and no pod needs the holder. A binding that ends this also changes the volume, unless the holder is shared.
+/// Whether the release is ordered, and no pod has needed the holder since. A binding that ends this also changes the volume, unless the
+/// holder is shared.
 pub fn is_idle(snapshot: &Snapshot, volume: &PersistentVolume, holder: &Holder) -> bool {
-    holder.order != 0 && !usage::using_nodes(snapshot, volume).contains(holder.node.as_str())
+    holder.order != 0
+        && holder.writers == 0
+        && !usage::using_nodes(snapshot, volume).contains_key(holder.node.as_str())
 }
 
 /// The volumes that a node holds, each with the node's entry.
@@ -85,17 +89,18 @@ pub fn orders(snapshot: &Snapshot, node: &str) -> Vec<ReleaseOrder> {
         .collect()
 }
 
-/// The write that brings the holders in line with the pods: it adds those that no binding has recorded, orders releases, and removes idle
-/// holders from which no answer will come.
+/// The write that brings the holders in line with the pods: it adds those that no binding has recorded, orders releases and flushes, and
+/// removes idle holders from which no answer will come.
 pub fn follow_pods(snapshot: &Snapshot, volume: &Arc<PersistentVolume>) -> Option<Write> {
     let using = usage::using_nodes(snapshot, volume);
     let mut holders = of(volume);
     holders.retain_mut(|holder| {
-        if using.contains(holder.node.as_str()) {
+        if using.contains_key(holder.node.as_str()) {
             return true;
         }
-        if holder.order == 0 {
+        if holder.order == 0 || holder.writers > 0 {
             holder.order = snapshot.version();
+            holder.writers = 0;
             return are_in_force(snapshot);
         }
         let node = snapshot.find::<Node>("", &holder.node);
@@ -103,6 +108,10 @@ pub fn follow_pods(snapshot: &Snapshot, volume: &Arc<PersistentVolume>) -> Optio
     });
     for wanted in usage::wanted_holders(snapshot, volume) {
         add(&mut holders, wanted);
+    }
+    ended_writers::order_flushes(snapshot, volume, &using, &mut holders);
+    if volume_holder::awaits_rebuild(volume) {
+        return Some(overwrite(volume, &holders));
     }
     replace(volume, &holders)
 }
@@ -113,6 +122,11 @@ fn add(holders: &mut Vec<Holder>, mut wanted: Holder) {
         return holders.push(wanted);
     };
     wanted.shared &= known.shared;
+    if wanted.writers > 0 {
+        // The extra writer stands for those that the withdrawn order has covered, so that the controller orders their flush again.
+        let withdrawn = usize::from(known.order != 0);
+        wanted.writers = known.writers.saturating_add(wanted.writers + withdrawn);
+    }
     wanted.delay_seconds = wanted.delay_seconds.max(known.delay_seconds);
     wanted.watchdog_seconds = match (wanted.watchdog_seconds, known.watchdog_seconds) {
         (0, _) | (_, 0) => 0,
@@ -121,11 +135,13 @@ fn add(holders: &mut Vec<Holder>, mut wanted: Holder) {
     *known = wanted;
 }
 
-/// The write that gives a volume these holders; `None` if it has them.
+/// The write that gives a volume these holders; `None` if it has them, or if its record is unreadable.
 fn replace(volume: &Arc<PersistentVolume>, holders: &[Holder]) -> Option<Write> {
-    (of(volume) != holders).then(|| {
-        let mut changed = volume.as_ref().clone();
-        volume_holder::set(&mut changed, holders);
-        Write::replace(&Object::from(volume.clone()), changed)
-    })
+    (is_readable(volume) && of(volume) != holders).then(|| overwrite(volume, holders))
+}
+
+fn overwrite(volume: &Arc<PersistentVolume>, holders: &[Holder]) -> Write {
+    let mut changed = volume.as_ref().clone();
+    volume_holder::set(&mut changed, holders);
+    Write::replace(&Object::from(volume.clone()), changed)
 }

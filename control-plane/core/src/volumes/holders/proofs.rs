@@ -22,7 +22,8 @@ pub fn release(snapshot: &Snapshot, node: &str, released: &ReleasedVolume) -> Op
     if is_idle(snapshot, volume, &holders[position]) {
         holders.remove(position);
     } else {
-        // The order has crossed a binding. The agent answers an order only once, so the end of that pod needs a new one.
+        // The order was for a flush, or has crossed a binding. The agent answers an order only once, so the end of the next pod needs
+        // a new one.
         holders[position].order = 0;
     }
     replace(volume, &holders)

@@ -1,6 +1,6 @@
 //! Which pods make their node a holder of a volume.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{NodeLossPolicy, PersistentVolume, PersistentVolumeClaim, Pod, PodSpec, Volume};
@@ -56,6 +56,7 @@ pub(super) fn holder(node: &str, access: Access, policy: Option<&NodeLossPolicy>
     Holder {
         node: node.to_owned(),
         shared: access == Access::Shared,
+        writers: usize::from(access == Access::NfsWriter),
         delay_seconds: policy.map_or(0, |policy| policy.delay_seconds),
         watchdog_seconds: policy.map_or(0, |policy| policy.watchdog_seconds),
         ..Holder::default()
@@ -78,15 +79,16 @@ pub(super) fn wanted_holders(snapshot: &Snapshot, volume: &PersistentVolume) -> 
     holders.collect()
 }
 
-/// The nodes with a pod that needs a holder.
-pub(super) fn using_nodes<'a>(snapshot: &'a Snapshot, volume: &PersistentVolume) -> BTreeSet<&'a str> {
+/// The nodes with pods that need a holder, each with the number of these pods.
+pub(super) fn using_nodes<'a>(snapshot: &'a Snapshot, volume: &PersistentVolume) -> BTreeMap<&'a str, usize> {
+    let mut nodes = BTreeMap::new();
     let Some(claim) = claim_of(snapshot, volume) else {
-        return BTreeSet::new();
+        return nodes;
     };
-    assigned_pods(snapshot, claim)
-        .filter(|pod| access(pod, claim, volume).is_some())
-        .map(|pod| pod::spec(pod).node_name.as_str())
-        .collect()
+    for pod in assigned_pods(snapshot, claim).filter(|pod| access(pod, claim, volume).is_some()) {
+        *nodes.entry(pod::spec(pod).node_name.as_str()).or_default() += 1;
+    }
+    nodes
 }
 
 fn claim_of<'a>(snapshot: &'a Snapshot, volume: &PersistentVolume) -> Option<&'a PersistentVolumeClaim> {

@@ -73,6 +73,35 @@ async fn an_order_and_a_restore_wait_for_a_flush_that_began_after_the_end_of_the
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_order_is_answered_beside_a_writer_that_runs_or_is_in_its_grace_period() {
+    for is_deleted in [false, true] {
+        let script = rig_with_writer().await;
+        {
+            let orders = vec![ReleaseOrder {
+                volume: Some(volume()),
+                number: 7,
+            }];
+            let mut script = script.lock().unwrap();
+            let metadata = script.assigned[0].metadata.get_or_insert_default();
+            metadata.deletion_timestamp = is_deleted.then(Default::default);
+            metadata.deletion_grace_period_seconds = Some(3600);
+            script.ignores_term = true;
+            script.after_pods = Some(Event::ReleaseVolumes(ReleaseVolumes { orders }));
+            script.sessions += 1;
+        }
+        sleep(Duration::from_mins(1)).await;
+        assert!(script.lock().unwrap().released.is_empty());
+        script.lock().unwrap().nfs_answers = true;
+        sleep(Duration::from_mins(1)).await;
+        assert_eq!(script.lock().unwrap().released, [7]);
+        assert_eq!(
+            asked(&script).iter().any(|asked| asked == "term writer"),
+            is_deleted
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_shutdown_ends_the_pod_and_is_a_proof_only_if_the_storage_answers() {
     for nfs_answers in [true, false] {
         let script = rig_with_writer().await;

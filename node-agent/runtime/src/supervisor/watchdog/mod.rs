@@ -23,7 +23,7 @@ use super::shared::Shared;
 use super::{WATCHDOG, connect};
 use crate::backend::Backend;
 use crate::error::RuntimeError;
-use crate::linux::mounts::flush_export;
+use crate::linux::nfs_mount::flush_export;
 use crate::linux::watchdog_device::WatchdogDevice;
 
 /// How often a device is fed.

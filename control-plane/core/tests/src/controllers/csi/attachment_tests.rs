@@ -72,6 +72,36 @@ fn a_volume_moves_after_its_release_and_its_detach() {
 }
 
 #[test]
+fn only_a_holder_without_an_order_may_mount_the_volume() {
+    let mut fixture = running("ReadWriteOnce", "", "attachRequired: false");
+    assert_eq!(told(&fixture, "n1").obstacle, "");
+    assert!(told(&fixture, "n2").obstacle.contains("to record"));
+    fixture.fail("first");
+    fixture.settle();
+    assert!(told(&fixture, "n1").obstacle.contains("to record"));
+}
+
+#[test]
+fn neither_an_unreadable_record_nor_its_rebuild_detaches_a_volume_in_use() {
+    let mut fixture = running("ReadWriteOnce", "", "");
+    let stored = fixture.get::<PersistentVolume>("data");
+    let key = stored.key();
+    let mut damaged = stored.clone();
+    damaged
+        .metadata_mut()
+        .annotations
+        .insert("bosun.dev/holders".into(), "[".into());
+    fixture.must(vec![Write::replace(&stored.into(), damaged)]);
+    add_pod(&mut fixture, "next", "data", ON_N2);
+    assert_eq!(attachments(&fixture), "n1 attached");
+    assert_waits(&fixture, "next", "is unreadable");
+    let rebuild = json!({"metadata": {"annotations": {"bosun.dev/holders": "rebuild"}}});
+    patch(&mut fixture, &key, &rebuild);
+    assert_eq!(attachments(&fixture), "n1 attached");
+    assert_waits(&fixture, "next", "that another node uses");
+}
+
+#[test]
 fn no_time_detaches_a_volume_from_a_silent_node() {
     let mut fixture = running("ReadWriteOnce", "", "");
     fixture.fail("first");

@@ -79,6 +79,7 @@ fn record(fixture: &Fixture) -> Vec<String> {
     let described = holders.map(|holder| match (holder.fenced, holder.order) {
         (true, _) => format!("{} fenced", holder.node),
         (false, 0) => holder.node,
+        (false, _) if holder.writers > 0 => format!("{} flushing", holder.node),
         (false, _) => format!("{} idle", holder.node),
     });
     described.collect()
@@ -201,7 +202,10 @@ fn an_order_that_has_crossed_a_binding_releases_nothing() {
     fixture.finish("first", 0);
     let late = fixture.snapshot();
     let ordering = holders::follow_pods(&late, late.find("", "export").unwrap()).unwrap();
-    fixture.must(bindings.remove(0).1.writes);
+    // A leader of 0.5.0 does not count writers, so its binding leaves the volume unchanged.
+    let mut binding = bindings.remove(0).1.writes;
+    binding.retain(|write| write.kind() != Kind::PersistentVolume);
+    fixture.must(binding);
     fixture.must(vec![ordering]);
     let released = ReleasedVolume {
         name: "export".into(),
@@ -213,6 +217,140 @@ fn an_order_that_has_crossed_a_binding_releases_nothing() {
         &released,
     )));
     assert_eq!(record(&fixture), ["n1"]);
+}
+
+/// The pods `first` and `browser` write on n1.
+fn two_writers() -> Fixture {
+    let mut fixture = two_nodes();
+    start(&mut fixture, "first", "n1", "");
+    start(&mut fixture, "browser", "n1", "");
+    assert_eq!(obstacle(&fixture, "browser"), "");
+    fixture
+}
+
+/// Runs the scheduler before any controller has seen the latest change.
+fn schedule_at_once(fixture: &mut Fixture) {
+    let snapshot = fixture.snapshot();
+    for (_, plan) in bosun_scheduler::schedule(&snapshot, &bosun_scheduler::keys(&snapshot), fixture.now()) {
+        fixture.must(plan.writes);
+    }
+}
+
+#[test]
+fn a_writer_that_ends_beside_another_is_flushed_before_the_next_one_starts() {
+    for (node, expected) in [("n2", &["n1", "n2"][..]), ("n1", &["n1"])] {
+        let mut fixture = two_writers();
+        fixture.finish("first", 0);
+        fixture.apply(&writer("next", node, ""));
+        schedule_at_once(&mut fixture);
+        fixture.settle();
+        assert!(obstacle(&fixture, "next").contains("is being released by node n1"));
+        assert_eq!(record(&fixture), ["n1 flushing"]);
+        let number = order(&fixture);
+        answer(&mut fixture, "n1", number);
+        assert_eq!(obstacle(&fixture, "next"), "");
+        assert_eq!(record(&fixture), expected);
+    }
+}
+
+#[test]
+fn a_flush_does_not_cover_a_writer_that_ends_after_its_order() {
+    for has_third in [false, true] {
+        for controller_is_first in [false, true] {
+            let mut fixture = two_writers();
+            if has_third {
+                start(&mut fixture, "third", "n1", "");
+            }
+            fixture.finish("first", 0);
+            start(&mut fixture, "next", "n2", "");
+            let early = order(&fixture);
+            fixture.finish("browser", 0);
+            if controller_is_first {
+                fixture.settle();
+            }
+            answer(&mut fixture, "n1", early);
+            assert!(obstacle(&fixture, "next").contains("is being released by node n1"));
+            let late = order(&fixture);
+            answer(&mut fixture, "n1", late);
+            assert_eq!(obstacle(&fixture, "next"), "");
+        }
+    }
+}
+
+#[test]
+fn a_pod_that_takes_the_risk_does_not_cancel_the_flush_for_others() {
+    for is_ordered in [false, true] {
+        let mut fixture = two_nodes();
+        start(&mut fixture, "first", "n1", "");
+        fixture.finish("first", 0);
+        if is_ordered {
+            fixture.settle();
+        }
+        fixture.apply(&writer("daring", "n1", STOPS));
+        schedule_at_once(&mut fixture);
+        start(&mut fixture, "careful", "n2", "");
+        assert_eq!(record(&fixture), ["n1 flushing"]);
+        let number = order(&fixture);
+        answer(&mut fixture, "n1", number);
+        assert_eq!(record(&fixture), ["n1", "n2"]);
+    }
+}
+
+#[test]
+fn no_pod_waits_for_a_flush_by_an_agent_that_answers_no_order() {
+    let mut fixture = two_writers();
+    change_node(&mut fixture, |node| {
+        let features = &mut node.status.get_or_insert_default().declared_features;
+        features.retain(|feature| feature != RELEASES_VOLUMES);
+    });
+    fixture.finish("first", 0);
+    start(&mut fixture, "next", "n2", "");
+    assert_eq!(record(&fixture), ["n1", "n2"]);
+}
+
+#[test]
+fn an_unreadable_record_stops_new_writers_until_an_operator_gives_it_up() {
+    const RECORD: &str = "bosun.dev/holders";
+    let annotate = |fixture: &mut Fixture, text: &str| {
+        fixture.update::<PersistentVolume>("export", |volume| {
+            volume
+                .metadata_mut()
+                .annotations
+                .insert(RECORD.into(), text.into());
+        });
+        fixture.settle();
+    };
+    for (damaged, has_writer) in [(r#"[{"node": "n1""#, true), (r#"[{"name": "n1"}]"#, false)] {
+        let mut fixture = two_nodes();
+        if has_writer {
+            start(&mut fixture, "first", "n1", "");
+        }
+        let stored = fixture.get::<PersistentVolume>("export");
+        let mut changed = stored.clone();
+        changed
+            .metadata_mut()
+            .annotations
+            .insert(RECORD.into(), damaged.into());
+        fixture.must(vec![Write::replace(&stored.into(), changed)]);
+        start(&mut fixture, "next", "n2", STOPS);
+        annotate(&mut fixture, "[]");
+        fixture.update::<PersistentVolume>("export", |volume| {
+            volume.metadata_mut().annotations = Default::default();
+        });
+        fixture.settle();
+        let volume = fixture.get::<PersistentVolume>("export");
+        assert_eq!(volume.metadata().annotations[RECORD], damaged);
+        assert!(holders::is_held(&volume));
+        let way_out = "`bosun annotate --overwrite pv export bosun.dev/holders=rebuild`";
+        assert!(obstacle(&fixture, "next").contains(way_out));
+
+        annotate(&mut fixture, "rebuild");
+        assert_eq!(obstacle(&fixture, "next"), "");
+        assert_eq!(record(&fixture).contains(&"n1".to_owned()), has_writer);
+    }
+    let mut fixture = idle_holder();
+    annotate(&mut fixture, "rebuild");
+    assert_eq!(record(&fixture), ["n1 idle"], "a readable record stays");
 }
 
 #[test]

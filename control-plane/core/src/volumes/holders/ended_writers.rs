@@ -1,0 +1,49 @@
+//! The flush that a holder owes when one of its NFS writers has ended while others go on. A release covers the last writer.
+
+use std::collections::BTreeMap;
+
+use bosun_proto::core_v1::{Node, PersistentVolume};
+
+use super::{Holder, of};
+use crate::kinds::{node, persistent_volume};
+use crate::state::Snapshot;
+
+/// The first format whose leaders do not take the answer to a flush for a release. Until then, the record only counts the writers.
+const FLUSHES_FORMAT: u32 = 9;
+
+/// Whether a holder that has `writers` pods now may still have buffered writes of a pod that has ended.
+pub(super) fn owes_flush(snapshot: &Snapshot, holder: &Holder, writers: usize) -> bool {
+    (holder.order != 0 || holder.writers > writers) && gets_flush_orders(snapshot, holder)
+}
+
+/// Sets the count and the order of each holder that has writers. `using` has the number of pods on each node.
+pub(super) fn order_flushes(
+    snapshot: &Snapshot,
+    volume: &PersistentVolume,
+    using: &BTreeMap<&str, usize>,
+    holders: &mut [Holder],
+) {
+    if persistent_volume::source(volume).is_none_or(|source| source.nfs.is_none()) {
+        return;
+    }
+    let stored = of(volume);
+    for holder in holders {
+        let Some(&writers) = using.get(holder.node.as_str()) else {
+            continue;
+        };
+        let recorded = stored.iter().find(|recorded| recorded.node == holder.node);
+        holder.writers = writers;
+        holder.order = match recorded.filter(|recorded| owes_flush(snapshot, recorded, writers)) {
+            // A standing order does not cover a writer that has ended after it.
+            Some(recorded) if recorded.writers > writers => snapshot.version(),
+            Some(recorded) => recorded.order,
+            None => 0,
+        };
+    }
+}
+
+/// An agent of 0.4.0 would never answer.
+fn gets_flush_orders(snapshot: &Snapshot, holder: &Holder) -> bool {
+    let found = snapshot.find::<Node>("", &holder.node);
+    snapshot.entry_format() >= FLUSHES_FORMAT && found.is_some_and(|found| node::releases_volumes(found))
+}

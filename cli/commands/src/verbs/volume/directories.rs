@@ -149,19 +149,20 @@ async fn delete(context: &CommandContext, client: &Client, directory: &Unclaimed
     let patch = json!({"spec": {"persistentVolumeReclaimPolicy": DELETE}});
     client.patch(&key, PatchKind::Merge, &patch, false).await?;
     let node = &directory.generation.node;
-    wait(
-        context,
-        TIMEOUT,
-        "the time for the deletion",
-        async || match client.get(&key).await {
-            Err(error) if error.is_not_found() => Ok(Break(())),
-            found => Ok(found.map(|_| {
+    // The volume also goes if the agent keeps the directory, so only the node's next report shows the result.
+    wait(context, TIMEOUT, "the time for the deletion", async || {
+        let has_volume = !client.get(&key).await.is_err_and(|error| error.is_not_found());
+        let listed = list(client, Some(node)).await?;
+        Ok(
+            if has_volume || listed.iter().any(|left| left.generation.directory == *name) {
                 Continue(format!(
-                    "node {node} has not deleted the directory yet; pv/{name} goes when it has"
+                    "node {node} has not reported the deletion; `bosun events` says if it keeps the directory"
                 ))
-            })?),
-        },
-    )
+            } else {
+                Break(())
+            },
+        )
+    })
     .await?;
     Ok(print_line(&format!("directory {name} deleted on node {node}"))?)
 }

@@ -72,8 +72,11 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 
 async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     let name = swap.name;
-    let claim = swap.claim().await?;
     swap.check_generation().await?;
+    let typed = format!("bosun volume move {name} --to {to}");
+    // Before the claim is read, because the servers may be finishing an interrupted move right now.
+    let earlier = swap.interrupted(&typed).await?;
+    let claim = swap.claim().await?;
     let Some(from) = facts::node_of(&swap.client, swap.context.namespace(), name).await else {
         bail!(
             "pvc/{name} cannot be moved, because it has no volume on a single node; see `bosun describe pvc {name}`"
@@ -101,17 +104,16 @@ async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     reader.node_name.clone_from(&from);
     pod_specs::tolerate(&mut reader, "");
 
-    let mut wanted = swap.incoming_like(&claim, format!("bosun volume move {name} --to {to}"));
+    let mut wanted = swap.incoming_like(&claim, typed);
     // The claim's pods are down while the command copies, so the servers undo the move if the command dies.
     wanted
         .metadata_mut()
         .annotations
         .insert(RENEW.into(), "true".into());
-    let incoming = swap
-        .begin(wanted, filler, async |filler| {
-            users.place(swap, filler, Some(to)).await
-        })
-        .await?;
+    if earlier.is_none() {
+        users.place(swap, &mut filler, Some(to)).await?;
+    }
+    let incoming = swap.begin(earlier, wanted, filler).await?;
     if let Err(error) = fill_and_swap(swap, &claim, &incoming, reader).await {
         if error.is::<Busy>() {
             return Err(error);

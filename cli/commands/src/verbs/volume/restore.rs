@@ -102,12 +102,13 @@ async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot
     command.extend(args.from.as_ref().map(|from| format!("--from {from}")));
     command.extend(to.map(|node| format!("--to {node}")));
 
+    let command = command.join(" ");
+    let earlier = swap.interrupted(&command).await?;
+    if earlier.is_none() {
+        users.place(swap, &mut filler, to).await?;
+    }
     let incoming = swap
-        .begin(
-            swap.incoming_like(&before, command.join(" ")),
-            filler,
-            async |filler| users.place(swap, filler, to).await,
-        )
+        .begin(earlier, swap.incoming_like(&before, command), filler)
         .await?;
     if let Err(error) = fill_and_swap(swap, &incoming, &before).await {
         swap.undo(&incoming, error).await?;

@@ -36,3 +36,7 @@ done
 wait $!
 trap - EXIT
 sync -f /data
+# restic fills the holes that are smaller than the blocks in which it stores a file.
+taken=$(($(du -sk /data | cut -f 1) << 10))
+[ "$taken" -le $((BOSUN_DISK_BYTES + BOSUN_DISK_BYTES / 10 + (1 << 20))) ] ||
+    echo "The files take $((taken >> 20)) MiB instead of $((BOSUN_DISK_BYTES >> 20)). restic fills small holes; 'fallocate --dig-holes FILE' frees them."

@@ -160,25 +160,23 @@ impl<'a> Swap<'a> {
         }
     }
 
-    /// Creates the incoming claim and the pod that fills it, or finds those of an interrupted command. Returns the incoming claim when
-    /// the pod has started. `place` chooses the node of a new pod.
+    /// Creates the incoming claim and the pod that fills it, unless `earlier` is that of an [interrupted](Self::interrupted) command. Returns
+    /// the incoming claim when the pod has started.
     pub(super) async fn begin(
         &self,
+        earlier: Option<Arc<PersistentVolumeClaim>>,
         wanted: PersistentVolumeClaim,
-        mut filler: PodSpec,
-        place: impl AsyncFnOnce(&mut PodSpec) -> Result<()>,
+        filler: PodSpec,
     ) -> Result<Arc<PersistentVolumeClaim>> {
         let name = self.incoming_name();
-        let incoming =
-            if let Some(incoming) = self.interrupted(&wanted.metadata().annotations[COMMAND]).await? {
-                incoming
-            } else {
-                place(&mut filler).await?;
-                let created = self.create(wanted).await;
-                created.with_context(|| {
-                    format!("cannot create pvc/{name}, which has the copy until it is complete")
-                })?
-            };
+        let incoming = if let Some(incoming) = earlier {
+            incoming
+        } else {
+            let created = self.create(wanted).await;
+            created.with_context(|| {
+                format!("cannot create pvc/{name}, which has the copy until it is complete")
+            })?
+        };
         let starting = async {
             self.start_pod(&incoming, &name, filler).await?;
             let bound = self.find::<PersistentVolumeClaim>(&name).await?;
@@ -192,7 +190,7 @@ impl<'a> Swap<'a> {
     }
 
     /// The incoming claim that an earlier run has left, if its work can go on. Otherwise deletes that claim.
-    async fn interrupted(&self, command: &str) -> Result<Option<Arc<PersistentVolumeClaim>>> {
+    pub(super) async fn interrupted(&self, command: &str) -> Result<Option<Arc<PersistentVolumeClaim>>> {
         let Some((incoming, earlier)) = self.unfinished().await? else {
             return Ok(None);
         };

@@ -8,6 +8,7 @@ use std::process::Command;
 use parking_lot::Mutex;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
+use crate::host;
 use crate::namespaces::Namespaces;
 use crate::port::{self, Port};
 use crate::script::{Script, eventually, patiently};
@@ -317,6 +318,27 @@ impl Machine {
             .services
             .push((name.to_owned(), command.to_owned()));
         self.spawn(name, command);
+    }
+
+    /// Kills a service of [`enable`](Self::enable), and starts it again.
+    pub fn restart(&self, name: &str) {
+        let services = self.state.lock().services.clone();
+        let (_, command) = services
+            .iter()
+            .find(|(known, _)| known == name)
+            .expect("the service is enabled");
+        self.stop(name, "KILL");
+        self.spawn(name, command);
+    }
+
+    /// Makes `program` the `bosun` of a machine of namespaces, until its next boot.
+    pub fn install(&self, program: &Path) {
+        let mut copy = Command::new("cp");
+        must(host::run(
+            copy.arg(program)
+                .arg(format!("/proc/{}/root/run/installed", self.pid())),
+        ));
+        self.run("mount --bind /run/installed /run/bin/bosun");
     }
 
     /// Signals what [`spawn`](Self::spawn) has started, and waits for its end.

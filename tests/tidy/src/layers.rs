@@ -72,7 +72,7 @@ const SCHEDULER: Layers = &[
     &["pod_plans"],
     &["preassigned"],
     &["batch"],
-    &["quota_ledger"],
+    &["data_placement", "quota_ledger"],
     &["quota_line"],
     &["queue_report"],
 ];
@@ -89,6 +89,7 @@ const CONTROLLERS: Layers = &[
     ],
     &[
         "attach_detach",
+        "backup_conversion",
         "cron_job",
         "disruption_budget",
         "endpoints",

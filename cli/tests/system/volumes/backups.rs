@@ -3,6 +3,7 @@
 use bosun_machines::Machine;
 
 use super::cluster::{Cluster, User};
+use super::database::{self, psql};
 use super::repositories::{self, secret, snapshot_count};
 use super::writers;
 
@@ -11,23 +12,12 @@ fn rounds() -> u32 {
     std::env::var("BOSUN_BACKUP_ROUNDS").map_or(3, |rounds| rounds.parse().expect("a number of rounds"))
 }
 
-fn psql(query: &str) -> String {
-    format!("exec postgres-0 -- psql -Atc \"{query}\"")
-}
-
-/// Each transaction of pgbench adds one amount to four tables.
 pub(super) fn a_database_under_load_is_restored_with_right_sums(cluster: &Cluster) {
     // Frequent checkpoints keep the log from repairing a torn copy. Without `wait`, the server would inherit psql, and take its exit for a
     // crash.
     const LOAD: &str = r#"echo "CHECKPOINT \watch 0.2" | psql & pgbench -n -c 4 -R 300 -T 600; wait"#;
     const END_LOAD: &str = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE datname = 'postgres' AND pid <> pg_backend_pid()";
-    const SUMS_AGREE: &str = "sum(delta) = ALL (SELECT sum(abalance) FROM pgbench_accounts \
-                              UNION SELECT sum(tbalance) FROM pgbench_tellers UNION SELECT sum(bbalance) FROM pgbench_branches)";
-    cluster.apply("{apiVersion: v1, kind: Secret, metadata: {name: postgres}, stringData: {password: test}}");
-    cluster.apply_example("database.yaml");
-    repositories::start_s3(cluster);
-    cluster.bosun("rollout status statefulset/postgres --timeout 3m");
-    cluster.bosun("exec postgres-0 -- pgbench --initialize --quiet");
+    database::start(cluster);
     for round in 1..=rounds() {
         let before = cluster.bosun(&psql("SELECT count(*) + 100 FROM pgbench_history"));
         cluster
@@ -40,13 +30,10 @@ pub(super) fn a_database_under_load_is_restored_with_right_sums(cluster: &Cluste
         cluster.bosun(&psql("UPDATE pgbench_branches SET bbalance = bbalance + 1"));
         cluster.bosun("volume restore data-postgres-0");
         cluster.delete_old_data();
-        cluster.until_it_says("exec postgres-0 -- pg_isready", "accepting");
-        let is_right = cluster.bosun(&psql(&format!(
-            "SELECT count(*) >= {before}, {SUMS_AGREE} FROM pgbench_history"
-        )));
-        assert_eq!(
-            is_right, "t|t",
-            "round {round} has lost transactions, or has wrong sums"
+        let restored = database::checked_transactions(cluster);
+        assert!(
+            restored >= before.parse().unwrap(),
+            "round {round} has lost transactions"
         );
     }
     assert_eq!(snapshot_count(cluster, "data-postgres-0"), 2);

@@ -1,5 +1,7 @@
 //! A server and the nodes `node-1` and `node-2`, with the runtime `mixed`, and their faults.
 
+use std::path::Path;
+
 use bosun_machines::{Kind, Machine, serve_images};
 
 use crate::needs;
@@ -44,8 +46,11 @@ pub(super) struct Node<'a> {
 
 impl Cluster {
     pub(super) fn start(user: User) -> Self {
+        Self::of_program(user, &needs::program())
+    }
+
+    pub(super) fn of_program(user: User, program: &Path) -> Self {
         let hub = needs::hub(1);
-        let program = &needs::program();
         let connect = |(name, number)| hub.connect(name, number, Kind::Namespaces { program });
         let machines = match user {
             User::Root => [("server", 10), (NODES[0], 11), (NODES[1], 12)]
@@ -210,6 +215,14 @@ impl Cluster {
         }
     }
 
+    /// Restarts the server and then the agents with another binary, for [`User::Root`]. The pods run on.
+    pub(super) fn upgrade(&self, program: &Path) {
+        for (machine, service) in self.machines.iter().zip(["server", "agent", "agent"]) {
+            machine.install(program);
+            machine.restart(service);
+        }
+    }
+
     /// Backs the server up, for [`User::Root`].
     pub(super) fn back_up(&self) {
         self.server().run("bosun backup /etc/backup");
@@ -230,10 +243,11 @@ impl Cluster {
         );
     }
 
+    /// A restored server waits for `--lost-after`, whose default is that of a large cluster.
     fn server_command(&self) -> String {
         let address = self.server().address();
         format!(
-            "bosun server --data-dir /var/lib/bosun --keys /etc/keyring --listen 0.0.0.0:7600 --advertise {address}:7600"
+            "bosun server --data-dir /var/lib/bosun --keys /etc/keyring --listen 0.0.0.0:7600 --advertise {address}:7600 --lost-after 10s"
         )
     }
 

@@ -3,11 +3,14 @@
 
 mod backups;
 mod cluster;
+mod database;
+mod every_step;
 mod files;
 mod recovery;
 mod repositories;
 mod settings;
 mod swaps;
+mod upgrade;
 mod writers;
 
 /// Makes the two tests of each scenario.

@@ -6,9 +6,12 @@ use super::cluster::{Cluster, User};
 use super::files::{self, CLAIM};
 use super::repositories;
 
-/// The steps of a restore or a move.
+/// The steps of a backup, a restore or a move.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
+    CloneCreated,
+    Checking,
+    Tagging,
     ClaimCreated,
     FillerRuns,
     StoppingPods,
@@ -20,17 +23,20 @@ pub(super) enum Step {
 
 impl Step {
     /// A script that succeeds once the command has come so far.
-    fn check(self) -> String {
+    fn check(self, claim: &str) -> String {
         match self {
-            Self::ClaimCreated => format!("bosun get pvc {CLAIM}.incoming"),
-            Self::FillerRuns => format!("bosun get pod {CLAIM}.incoming | grep -E 'Running|Completed'"),
+            Self::CloneCreated => format!("bosun get pvc | grep {claim}-backup"),
+            Self::Checking => "grep Checking /run/volume.log".to_owned(),
+            Self::Tagging => "grep Marking /run/volume.log".to_owned(),
+            Self::ClaimCreated => format!("bosun get pvc {claim}.incoming"),
+            Self::FillerRuns => format!("bosun get pod {claim}.incoming | grep -E 'Running|Completed'"),
             Self::StoppingPods => {
-                format!("bosun get pvc {CLAIM} -o 'jsonpath={{.status}}' | grep Maintenance")
+                format!("bosun get pvc {claim} -o 'jsonpath={{.status}}' | grep Maintenance")
             }
-            Self::ReaderCreated => format!("bosun get pod {CLAIM}.outgoing"),
+            Self::ReaderCreated => format!("bosun get pod {claim}.outgoing"),
             Self::Copying => "grep copying /run/volume.log".to_owned(),
             Self::Verifying => "grep verifying /run/volume.log".to_owned(),
-            Self::Filled => format!("bosun get pod {CLAIM}.incoming | grep Completed"),
+            Self::Filled => format!("bosun get pod {claim}.incoming | grep Completed"),
         }
     }
 }
@@ -46,12 +52,16 @@ enum Next {
 pub(super) fn start_until(cluster: &Cluster, step: Step, arguments: &str) -> Script {
     cluster.laptop.run(": >/run/volume.log");
     let script = format!("echo $$ >/run/volume.pid; exec bosun volume {arguments} >/run/volume.log 2>&1");
+    let claim = arguments
+        .split(' ')
+        .nth(1)
+        .expect("the claim follows the command");
     let mut command = cluster.laptop.start(&script);
     patiently(|| {
         let has_ended = command.has_ended();
         cluster
             .laptop
-            .try_run(&step.check())
+            .try_run(&step.check(claim))
             .or_else(|output| if has_ended { Ok(output) } else { Err(output) })
     });
     command

@@ -184,3 +184,37 @@ fn a_volume_that_was_promised_retain_gets_it_until_somebody_chooses_delete() {
     fixture.settle();
     assert_eq!(policy(&fixture), "Delete");
 }
+
+#[test]
+fn only_the_clone_of_a_backup_is_deleted_although_its_class_retains() {
+    for (annotations, reserved_uid, expected) in [
+        ("{bosun.dev/backup-clone: 'true'}", true, "Delete"),
+        ("{bosun.dev/backup-clone: 'true'}", false, "Retain"),
+        ("{}", true, "Retain"),
+    ] {
+        let mut fixture = cluster();
+        fixture.apply(&format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: a, image: x}}], volumes: [{{name: v, ephemeral: \
+             {{volumeClaimTemplate: {{metadata: {{annotations: {annotations}}}, spec: {{storageClassName: now, accessModes: [ReadWriteOnce], \
+             dataSource: {{kind: PersistentVolumeClaim, name: data}}, resources: {{requests: {{storage: 1Gi}}}}}}}}}}}}]}}}}"
+        ));
+        fixture.settle();
+        let uid = reserved_uid.then(|| fixture.get::<PersistentVolumeClaim>("p-v").metadata().uid.clone());
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume",
+            "metadata": {"name": "disk", "annotations": {"pv.kubernetes.io/provisioned-by": DRIVER}},
+            "spec": {
+                "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "storageClassName": "now",
+                "claimRef": {"namespace": "default", "name": "p-v", "uid": uid.unwrap_or_default()},
+                "csi": {"driver": DRIVER, "volumeHandle": "disk"},
+            },
+        });
+        fixture.apply(&volume.to_string());
+        fixture.settle();
+        let volume = fixture.get::<PersistentVolume>("disk");
+        assert_eq!(persistent_volume::status(&volume).phase, "Bound");
+        assert_eq!(
+            persistent_volume::spec(&volume).persistent_volume_reclaim_policy,
+            expected
+        );
+    }
+}

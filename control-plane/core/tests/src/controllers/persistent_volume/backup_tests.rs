@@ -12,14 +12,19 @@ use serde_json::json;
 use super::swap_tests::{database, key, uid};
 use crate::Fixture;
 
-fn add_cron_job(fixture: &mut Fixture, command: &[String]) {
-    fixture.apply(&format!(
+/// The manifest of a CronJob that backs up the claim `data` with this command, every minute.
+pub(in crate::controllers) fn backup_cron_job(command: &[String]) -> String {
+    format!(
         "{{apiVersion: batch/v1, kind: CronJob, metadata: {{name: backup, annotations: {{bosun.dev/backup-of: data}}}}, spec: {{schedule: \
          '* * * * *', timeZone: UTC, jobTemplate: {{spec: {{template: {{spec: {{restartPolicy: Never, volumes: [{{name: data, \
          persistentVolumeClaim: {{claimName: data}}}}], containers: [{{name: restic, image: x, command: {}, env: [{{name: BOSUN_KEEP, \
          value: x}}]}}]}}}}}}}}}}}}",
         json!(command)
-    ));
+    )
+}
+
+fn add_cron_job(fixture: &mut Fixture, command: &[String]) {
+    fixture.apply(&backup_cron_job(command));
     fixture.advance(61);
 }
 

@@ -110,6 +110,14 @@ fn a_source_that_cannot_be_cloned_leaves_the_claim_pending() {
             "has to be a PersistentVolumeClaim",
         ),
         (
+            "dataSource: {kind: Secret, name: data}",
+            "has to be a PersistentVolumeClaim",
+        ),
+        (
+            "dataSource: {apiGroup: example.org, kind: PersistentVolumeClaim, name: data}",
+            "has to be a PersistentVolumeClaim",
+        ),
+        (
             "dataSourceRef: {kind: PersistentVolumeClaim, name: data, namespace: other}",
             "of the same namespace",
         ),

@@ -164,7 +164,7 @@ fn the_old_data_has_a_claim_that_a_quota_counts_and_each_directory_goes_with_its
     );
     let volume = volume_of(&fixture, "data").key();
     take(&mut fixture, &MOVE[..1]);
-    let old = maintenance::old_claim_name("data", &fixture.get(INCOMING));
+    let old = maintenance::old_claim_name("data", &fixture.get::<PersistentVolumeClaim>(INCOMING));
     // No order for the incoming claim may match the new directory.
     let directories = [
         (old.as_str(), "n1", uid(&fixture, "data")),

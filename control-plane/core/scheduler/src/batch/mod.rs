@@ -9,6 +9,7 @@ mod nomination;
 mod outlook;
 pub(crate) mod placeholders;
 pub(crate) mod prefetch;
+mod preview;
 mod provisioning;
 mod reservations;
 mod rivals;
@@ -151,16 +152,6 @@ impl<'a> Batch<'a> {
             .iter()
             .filter_map(|fit| filters::taken_port(requirements, &self.node_infos[fit.node_index]));
         requirements.volumes.problem().is_none() && taken.any(|port| port.is_of_process())
-    }
-
-    /// The node that the pod would get, if need be by preemption, or why it would wait. Assigns nothing.
-    pub(crate) fn preview(&mut self, pod: &'a Pod) -> Result<&'a str, String> {
-        let group = self.group_of(pod);
-        let by_preemption = |batch: &mut Self| Some(batch.victims(group, pod, None, true)?.0);
-        match self.node_now(group, pod).or_else(|| by_preemption(self)) {
-            Some(node_index) => Ok(self.node_infos[node_index].name()),
-            None => Err(self.why_not(group).to_string()),
-        }
     }
 
     fn place_alone(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {

@@ -7,6 +7,7 @@ use crate::crowd::Trouble;
 use crate::faults::Plan;
 use crate::regressions::{self, Regression};
 use crate::report::Report;
+use crate::rollback;
 use crate::run::run;
 use crate::shape::Shape;
 
@@ -16,10 +17,14 @@ const FIXED_SEEDS: RangeInclusive<u64> = 1..=300;
 /// Further seeds that have found a bug. They show it only while seeds draw as they do now: see [`regressions`] for what lasts.
 const FOUND_SEEDS: [u64; 1] = [100_219];
 
+/// The seeds of [`rollback`] in the sweep.
+const ROLLBACK_SEEDS: RangeInclusive<u64> = 1..=40;
+
 /// One run.
 #[derive(Clone)]
 pub(crate) enum Case {
     Seed(u64),
+    Rollback(u64),
     Regression(Box<Regression>),
     Crowd(Trouble),
 }
@@ -30,13 +35,15 @@ impl Case {
         let crowds = Trouble::ALL.into_iter().map(Self::Crowd);
         let regressions = regressions::all().into_iter().map(Box::new).map(Self::Regression);
         let seeds = FOUND_SEEDS.into_iter().chain(FIXED_SEEDS).map(Self::Seed);
-        crowds.chain(regressions).chain(seeds).collect()
+        let rollbacks = ROLLBACK_SEEDS.map(Self::Rollback);
+        crowds.chain(regressions).chain(rollbacks).chain(seeds).collect()
     }
 
     /// The arguments with which the program runs this case.
     pub(crate) fn arguments(&self) -> [String; 2] {
         match self {
             Self::Seed(seed) => ["seed".to_owned(), seed.to_string()],
+            Self::Rollback(seed) => ["rollback".to_owned(), seed.to_string()],
             Self::Regression(regression) => ["case".to_owned(), regression.name.to_owned()],
             Self::Crowd(trouble) => ["case".to_owned(), trouble.case_name().to_owned()],
         }
@@ -48,6 +55,10 @@ impl Case {
             Self::Seed(seed) => {
                 let shape = Shape::of(*seed);
                 format!("{shape:?}\n{}", Plan::of(*seed, &shape))
+            }
+            Self::Rollback(seed) => {
+                let Shape { servers, nodes, .. } = rollback::shape(*seed);
+                format!("servers: {servers}, nodes: {nodes}\n")
             }
             Self::Regression(regression) => format!("{:?}\n{}", regression.shape, regression.plan),
             Self::Crowd(trouble) => format!("{trouble:?}\n"),
@@ -61,6 +72,7 @@ impl Case {
                 let plan = Plan::of(seed, &shape);
                 run(seed, shape, plan)
             }
+            Self::Rollback(seed) => rollback::run(seed),
             Self::Regression(regression) => run(regression.seed, regression.shape, regression.plan),
             Self::Crowd(trouble) => crate::crowd::play(1, trouble),
         }

@@ -23,6 +23,7 @@ Usage: bosun-simulation COMMAND
   sweep [--workers N]                           Run the fixed seeds, the regressions and the crowds
   search --minutes N [--first N] [--workers N]  Run new seeds, with all invariants
   seed N                                        Print the shape and the faults of a seed, and run it
+  rollback N                                    Run a seed in which the cluster goes back to an old backup
   case NAME                                     Run a regression or a crowd";
 
 /// New seeds are below this, so that people can type them.
@@ -53,6 +54,7 @@ fn has_passed(words: &[&str]) -> Result<bool, String> {
             Ok(search(first, time, workers(&options)))
         }
         ["seed", seed] => Ok(replay(Case::Seed(number(seed)?))),
+        ["rollback", seed] => Ok(replay(Case::Rollback(number(seed)?))),
         ["case", name] => {
             let mut cases = Case::fixed().into_iter();
             let case = cases.find(|case| case.arguments() == ["case", *name]);

@@ -25,6 +25,7 @@ mod programs;
 mod rare_paths;
 mod regressions;
 mod report;
+mod rollback;
 mod run;
 mod settings;
 mod shape;

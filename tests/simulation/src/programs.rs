@@ -73,7 +73,7 @@ pub(crate) async fn serve(
     while machine.is_held.load(Ordering::Relaxed) {
         tokio::time::sleep(TICK).await;
     }
-    let restore = machine.backup.get().map(|backup| {
+    let restore = machine.backup.lock().as_ref().map(|backup| {
         provide(&machine.disk, BACKUP, backup);
         provide(&machine.disk, BACKUP_KEY, BACKUP_KEY_TEXT);
         RestoreFrom {

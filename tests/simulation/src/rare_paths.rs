@@ -44,6 +44,39 @@ pub(crate) enum RarePath {
     WatchdogReset,
     /// An agent has copied a volume.
     VolumeClone,
+    Rollback(RollbackPath),
+}
+
+/// Something that only some seeds of [`crate::rollback`] do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RollbackPath {
+    /// The cluster was lost before the person had finished the commands.
+    InterruptedCommand,
+    /// The node with the old volume was off when a restore of the claim began.
+    DeadAtSwap,
+    DeadAtRestore,
+    /// The person has gone on without the node that had the last rows.
+    Diverged,
+    /// The person has undone a command that a backup had brought back.
+    Aborted,
+    Repeated,
+    Adopted,
+    Kept,
+    DeletedOldClaim,
+}
+
+impl RollbackPath {
+    const ALL: [Self; 9] = [
+        Self::InterruptedCommand,
+        Self::DeadAtSwap,
+        Self::DeadAtRestore,
+        Self::Diverged,
+        Self::Aborted,
+        Self::Repeated,
+        Self::Adopted,
+        Self::Kept,
+        Self::DeletedOldClaim,
+    ];
 }
 
 impl RarePath {
@@ -79,6 +112,7 @@ impl RarePath {
         all.extend(FaultKind::ALL.map(Self::Fault));
         all.extend(Feature::BASIC.map(Self::Feature));
         all.extend(Feature::EXTENSIONS.map(Self::Feature));
+        all.extend(RollbackPath::ALL.map(Self::Rollback));
         all
     }
 

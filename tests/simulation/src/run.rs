@@ -25,7 +25,7 @@ use crate::world::{Trace, World, elapsed, epoch};
 use crate::{invariants, programs, workload};
 
 /// How often a run looks whether the data of all volumes is there.
-const DATA_CHECK: Duration = Duration::from_millis(20);
+pub(crate) const DATA_CHECK: Duration = Duration::from_millis(20);
 
 /// The environment variable with the file that takes the trace in words.
 const TRACE: &str = "BOSUN_SIM_TRACE";
@@ -54,13 +54,31 @@ impl FormatTime for SimulatedTime {
     }
 }
 
+/// An empty trace, which also goes to a file if that is asked for.
+pub(crate) fn trace() -> Trace {
+    Trace::new(std::env::var_os(TRACE).map(|path| File::create(path).expect("the trace can be written")))
+}
+
+/// A simulator without machines, which fails a run that takes longer than `duration_max`.
+pub(crate) fn simulator(seed: u64, duration_max: Duration) -> Sim<'static> {
+    turmoil::Builder::new()
+        .rng_seed(seed)
+        .epoch(epoch().into())
+        .simulation_duration(duration_max)
+        .tick_duration(TICK)
+        .min_message_latency(Duration::from_millis(1))
+        .max_message_latency(Duration::from_millis(10))
+        .tcp_capacity(65_536)
+        .enable_random_order()
+        .build()
+}
+
 /// Runs a cluster to its end, and judges it.
 pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
-    let file = std::env::var_os(TRACE).map(|path| File::create(path).expect("the trace can be written"));
     let machines = [shape.server_names(), shape.node_names(), names("client", CLIENTS)].concat();
     let unharmed = std::iter::once(OBSERVER).chain(shape.has(Feature::Access).then_some(GUEST));
     let all = machines.into_iter().chain(unharmed.map(str::to_owned));
-    let world = World::new(seed, all, Trace::new(file));
+    let world = World::new(seed, all, trace());
     if let Some(node) = &plan.unheard {
         // A node that has joined is told where the servers are.
         world.machine(node).lose_answer(address("server-1"));
@@ -188,16 +206,7 @@ fn note_rare_paths(world: &World, shape: &Shape, notes: &Notes) {
 /// Starts the programs of all machines.
 fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static> {
     let shape = &evidence.shape;
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(evidence.seed)
-        .epoch(epoch().into())
-        .simulation_duration(shape.healed() + 2 * CONVERGENCE_MAX)
-        .tick_duration(TICK)
-        .min_message_latency(Duration::from_millis(1))
-        .max_message_latency(Duration::from_millis(10))
-        .tcp_capacity(65_536)
-        .enable_random_order()
-        .build();
+    let mut sim = simulator(evidence.seed, shape.healed() + 2 * CONVERGENCE_MAX);
     let webhooks: Arc<dyn WebhookClient> = Arc::new(PlayedWebhooks::new(evidence, &world.trace));
     for name in shape.server_names() {
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());

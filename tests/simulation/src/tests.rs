@@ -11,6 +11,8 @@ use crate::report::Report;
 const REPEATED_SEED: u64 = 145;
 /// Between them, these seeds have one, three and five servers.
 const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
+/// In these, a person aborts a restored command, and chooses a generation.
+const ROLLBACK_SEEDS: [u64; 3] = [13, 18, 1];
 
 fn check(seed: u64) -> Report {
     let report = Case::Seed(seed).run();
@@ -46,4 +48,11 @@ fn many_seeds() {
 fn a_cut_off_kernel_overwrites_nothing() {
     let report = Case::Regression(Box::new(regressions::cut_off_writer())).run();
     assert_eq!(report.failure(), None);
+}
+
+#[test]
+fn an_old_backup_costs_no_acknowledged_data() {
+    for seed in ROLLBACK_SEEDS {
+        assert_eq!(Case::Rollback(seed).run().failure(), None, "rollback {seed}");
+    }
 }

@@ -17,7 +17,7 @@ pub(super) const EDIT: &str = "edit";
 pub(super) const GUEST_MARK: &str = "sesame-guest";
 
 /// The StorageClass that each cluster has. Claims that name no class get it, and their data goes with them.
-pub(super) const DEFAULT_CLASS: &str = "local";
+pub(crate) const DEFAULT_CLASS: &str = "local";
 /// A StorageClass whose volumes keep their data when their claim is deleted.
 pub(super) const RETAINING_CLASS: &str = "retaining";
 /// The claim that Jobs use, and the volume in their pods.
@@ -32,7 +32,7 @@ const VALUE: &str = "value";
 /// The label of a mark that says which request made it.
 const MARK: &str = "made-by";
 
-pub(super) fn object(value: Value) -> Object {
+pub(crate) fn object(value: Value) -> Object {
     Object::from_any_json(value).expect("a manifest").0
 }
 
@@ -151,7 +151,7 @@ fn claim_spec() -> Value {
 }
 
 /// The claim that Jobs use, with the default class or another one.
-pub(super) fn claim(class: Option<&str>) -> Object {
+pub(crate) fn claim(class: Option<&str>) -> Object {
     let mut spec = claim_spec();
     if let Some(class) = class {
         spec["storageClassName"] = json!(class);
@@ -243,7 +243,7 @@ pub(super) fn stateful_set(name: &str, replicas: u64) -> Object {
 }
 
 /// A StatefulSet whose pods each have a claim of their own. They run on when their lease expires.
-pub(super) fn stateful_set_with_claims(name: &str, replicas: u64) -> Object {
+pub(crate) fn stateful_set_with_claims(name: &str, replicas: u64) -> Object {
     let mut set = stateful_set_manifest(name, replicas);
     mount_data(&mut set["spec"]["template"]);
     set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": DATA}, "spec": claim_spec()}]);

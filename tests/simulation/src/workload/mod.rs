@@ -9,7 +9,7 @@ mod devices;
 mod guest;
 pub(crate) mod keys;
 mod large_objects;
-mod manifests;
+pub(crate) mod manifests;
 pub(crate) mod node_names;
 mod observer;
 mod operator;
@@ -32,9 +32,9 @@ pub(crate) use client::{REGISTERS, work};
 pub(crate) use guest::visit;
 pub(crate) use manifests::{WORD, mark_of, value_of};
 pub(crate) use observer::observe;
-pub(crate) use operator::Operator;
+pub(crate) use operator::{LOOK, Operator};
 pub(crate) use pipeline::pipeline_end;
-pub(crate) use restore::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT};
+pub(crate) use restore::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT, back_up, restore_from};
 pub(crate) use tasks::operate;
 
 /// The machine of a person who is let in for a while, and their name.

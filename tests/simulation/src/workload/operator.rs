@@ -21,7 +21,7 @@ use crate::world::{Machine, Trace};
 /// How long an answer is waited for.
 pub(super) const ANSWER_MAX: Duration = Duration::from_millis(1_500);
 /// The pause between two looks.
-pub(super) const LOOK: Duration = Duration::from_millis(100);
+pub(crate) const LOOK: Duration = Duration::from_millis(100);
 
 /// The operator knows which servers stay dead, and asks only the others.
 pub(crate) struct Operator {
@@ -46,15 +46,15 @@ impl Operator {
         }
     }
 
-    pub(super) fn shape(&self) -> &Shape {
+    pub(crate) fn shape(&self) -> &Shape {
         &self.evidence.shape
     }
 
-    pub(super) fn machine(&self, name: &str) -> &Machine {
+    pub(crate) fn machine(&self, name: &str) -> &Machine {
         &self.machines[name]
     }
 
-    pub(super) fn dice(&self, workload: &str) -> Dice {
+    pub(crate) fn dice(&self, workload: &str) -> Dice {
         Dice::new(self.evidence.seed, workload)
     }
 
@@ -63,7 +63,7 @@ impl Operator {
     }
 
     /// A new client. With each turn, it begins at another server.
-    pub(super) fn client(&self, turn: usize) -> Client {
+    pub(crate) fn client(&self, turn: usize) -> Client {
         let mut servers = self.shape().survivor_addresses();
         let first = turn % servers.len();
         servers.rotate_left(first);
@@ -72,7 +72,7 @@ impl Operator {
     }
 
     /// Creates an object, or finds the one that has its name.
-    pub(super) async fn create(&self, object: &Object) -> Object {
+    pub(crate) async fn create(&self, object: &Object) -> Object {
         let key = &object.key();
         let create = |client: Client| async move {
             match client.create(object, false).await {
@@ -89,12 +89,12 @@ impl Operator {
         self.create(&object(namespace)).await;
     }
 
-    pub(super) async fn merge(&self, key: &Key, patch: &Value) {
+    pub(crate) async fn merge(&self, key: &Key, patch: &Value) {
         let merge = |client: Client| async move { client.patch(key, PatchKind::Merge, patch, false).await };
         self.until_done(merge).await;
     }
 
-    pub(super) async fn delete(&self, key: &Key, options: &DeleteOptions) {
+    pub(crate) async fn delete(&self, key: &Key, options: &DeleteOptions) {
         let delete = |client: Client| async move {
             match client.delete(key, options.clone()).await {
                 // The answer to an earlier attempt was lost.
@@ -106,7 +106,7 @@ impl Operator {
     }
 
     /// Asks one server after the other until one of them has carried out `call`.
-    pub(super) async fn until_done<T, A>(&self, call: impl Fn(Client) -> A) -> T
+    pub(crate) async fn until_done<T, A>(&self, call: impl Fn(Client) -> A) -> T
     where
         A: Future<Output = Result<T, ApiError>>,
     {

@@ -1,7 +1,6 @@
 //! Makes a backup, takes the disks of all servers away, and forms the cluster again from the backup.
 //!
-//! The cluster has converged before, so the backup has all acknowledged writes and all finished work. Therefore all invariants hold
-//! across the restore.
+//! [`crate::rollback`] uses the two steps apart, so its backups lack writes.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -22,9 +21,15 @@ pub(crate) const BACKUP_KEY: &str = "/backups/latest.key";
 pub(crate) const BACKUP_KEY_TEXT: &[u8] =
     b"bosun-backup-key-1 AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\n";
 
-/// Returns when the first server of the new cluster leads. The others join then.
+/// The cluster has converged before, so the backup has all acknowledged writes and all finished work. Therefore all invariants hold
+/// across the restore.
 pub(super) async fn restore(operator: &Operator) {
-    let backup = operator.until_done(|client| back_up(operator, client)).await;
+    restore_from(operator, back_up(operator).await).await;
+    operator.reach(RarePath::Restored);
+}
+
+/// Returns when the first server of the new cluster leads. The others join then.
+pub(crate) async fn restore_from(operator: &Operator, backup: Vec<u8>) {
     let survivors = operator.shape().survivors();
     let servers: Vec<_> = survivors.iter().map(|name| operator.machine(name)).collect();
     operator.evidence.notes().restored = Some(elapsed());
@@ -35,17 +40,20 @@ pub(super) async fn restore(operator: &Operator) {
     while servers.iter().any(|server| server.has_call()) {
         sleep(LOOK).await;
     }
-    servers[0].backup.get_or_init(|| backup);
+    *servers[0].backup.lock() = Some(backup);
     servers[0].is_held.store(false, Ordering::Relaxed);
     operator.create_namespace("after-restore").await;
     for server in &servers {
         server.is_held.store(false, Ordering::Relaxed);
     }
-    operator.reach(RarePath::Restored);
 }
 
 /// The file that `bosun backup` would write.
-async fn back_up(operator: &Operator, client: Client) -> Result<Vec<u8>, ApiError> {
+pub(crate) async fn back_up(operator: &Operator) -> Vec<u8> {
+    operator.until_done(|client| try_backup(operator, client)).await
+}
+
+async fn try_backup(operator: &Operator, client: Client) -> Result<Vec<u8>, ApiError> {
     const WORKS: &str = "the operator's disk works";
     let (disk, file, key_file) = (&*operator.host.disk, Path::new(BACKUP), Path::new(BACKUP_KEY));
     disk.create_directory(file.parent().expect("it is in a folder"))

@@ -3,8 +3,8 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::{Disk, Entropy, Host, PeerIdentity};
@@ -35,7 +35,7 @@ pub(crate) enum Care {
     Damage(DiskDamage),
     /// It loses power for good.
     SwitchOff,
-    /// Its watchdog has expired, so it boots again.
+    /// It loses power and boots again, as when its watchdog has expired.
     Reset,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Machine {
     /// While this is set, a server that starts waits.
     pub(crate) is_held: Arc<AtomicBool>,
     /// The file with which a server that starts is restored.
-    pub(crate) backup: Arc<OnceLock<Vec<u8>>>,
+    pub(crate) backup: Arc<Mutex<Option<Vec<u8>>>>,
 }
 
 impl Machine {

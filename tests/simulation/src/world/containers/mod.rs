@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use self::runtime::PlayedRuntime;
 use super::clock::Pace;
 use super::lives::Lives;
-use super::{Trace, Volumes};
+use super::{Trace, Volumes, elapsed};
 use crate::rare_paths::RarePath;
 use crate::settings::WATCHDOG_TIME;
 
@@ -130,6 +130,19 @@ impl Containers {
         }
         state.lease = None;
         self.volumes.export.lose_power(&self.node);
+    }
+
+    /// Lets a container end with the exit code 0, unless it is ending already.
+    pub(crate) fn complete(&self, id: &ContainerId) {
+        if let Some(container) = self.lock().containers.get_mut(id) {
+            container.due.get_or_insert(End {
+                at: elapsed(),
+                exit_code: 0,
+                signal: 0,
+                reason: "Completed",
+            });
+        }
+        self.changed.notify_one();
     }
 
     pub(crate) fn add_watchdog(&self) {

@@ -1,0 +1,98 @@
+//! The rows of the database, and the invariant: acknowledged data is never deleted, and never rolled back without a person's choice.
+//!
+//! The database appends a row at each check. So the number of a directory's last row stands for all of its data.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::report::Broken;
+use crate::world::{Life, VolumeData};
+
+const NOT_DELETED: &str = "acknowledged data is never deleted";
+const NOT_ROLLED_BACK: &str = "acknowledged data is rolled back only by a person's choice";
+
+/// A node, and the name of a volume.
+pub(super) type Directory = (String, String);
+
+/// The directory of a container, which has one volume.
+pub(super) fn directory_of(life: &Life) -> Directory {
+    (life.node.clone(), life.volumes[0].clone())
+}
+
+/// What the directories hold, and what the person has allowed. Nobody in the cluster sees it.
+#[derive(Default)]
+pub(super) struct Data {
+    /// The last row of each directory that exists.
+    last_rows: BTreeMap<Directory, u64>,
+    /// The last row that the database has acknowledged. 0 before the first.
+    acknowledged: u64,
+    /// The directories to which the database has written, until the person deletes their claims.
+    protected: BTreeSet<Directory>,
+    /// The volumes with which the person has chosen to go on, whatever rows they lack. A choice counts once.
+    pub(super) chosen: BTreeSet<String>,
+}
+
+impl Data {
+    /// Lets each container of the database write that has run since the last check. Fails if its directory lacks a row.
+    pub(super) fn write(&mut self, lives: &[Life], since: Duration, now: Duration) -> Result<(), Broken> {
+        let has_run = |life: &&Life| life.member.is_some() && life.end.is_none_or(|(end, _)| end >= since);
+        for directory in lives.iter().filter(has_run).map(directory_of) {
+            let last_row = self.last_rows.get(&directory).copied().unwrap_or(0);
+            let is_chosen = self.chosen.remove(&directory.1);
+            if last_row != self.acknowledged && !is_chosen {
+                let why = format!(
+                    "{now:?}: the database runs with {directory:?}, which lacks row {}: {:#?}",
+                    self.acknowledged, self.last_rows
+                );
+                return Err(Broken::new(NOT_ROLLED_BACK, why));
+            }
+            self.acknowledged += 1;
+            self.last_rows.insert(directory.clone(), self.acknowledged);
+            self.protected.insert(directory);
+        }
+        Ok(())
+    }
+
+    /// Fails if a protected directory is gone, or the last directory with the last row.
+    pub(super) fn check_directories(&mut self, volumes: &[VolumeData]) -> Result<(), Broken> {
+        for volume in volumes {
+            let Some(lost) = volume.lost else { continue };
+            let directory = (volume.node.clone(), volume.volume.clone());
+            let had_last_row = self.last_rows.remove(&directory) == Some(self.acknowledged);
+            let has_copy = self.last_rows.values().any(|row| *row == self.acknowledged);
+            if self.protected.contains(&directory) || (had_last_row && !has_copy) {
+                return Err(Broken::new(
+                    NOT_DELETED,
+                    format!("{lost:?}: {directory:?} is gone"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives `target` the rows of `source`. A choice of those rows also counts for the copy.
+    pub(super) fn copy(&mut self, source: &Directory, target: Directory) {
+        if self.chosen.contains(&source.1) {
+            self.chosen.insert(target.1.clone());
+        }
+        if let Some(last_row) = self.last_rows.get(source).copied() {
+            self.last_rows.insert(target, last_row);
+        }
+    }
+
+    /// The person deletes the claim of this volume.
+    pub(super) fn release(&mut self, volume: &str) {
+        self.protected.retain(|(_, name)| name != volume);
+    }
+
+    /// Whether the volume has rows that the person has not given up.
+    pub(super) fn is_protected(&self, volume: &str) -> bool {
+        self.protected.iter().any(|(_, name)| name == volume)
+    }
+
+    /// Whether the database has written its last row on this node.
+    pub(super) fn has_last_row_on(&self, node: &str) -> bool {
+        let mut directories = self.protected.iter().filter(|(name, _)| name == node);
+        directories.any(|directory| self.last_rows.get(directory) == Some(&self.acknowledged))
+    }
+}

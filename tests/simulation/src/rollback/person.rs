@@ -1,0 +1,298 @@
+//! What the person does: moves and restores the database's claim, loses the cluster, restores a backup, and follows the advice of the
+//! messages. Records each choice that gives up acknowledged rows.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bosun_client::{Client, Query};
+use bosun_core::kinds::node::{self, unknown_pods};
+use bosun_core::kinds::{persistent_volume, persistent_volume_claim};
+use bosun_core::volumes::generations::{ADOPT, Generation};
+use bosun_core::volumes::maintenance;
+use bosun_proto::core_v1::Pod;
+use bosun_proto::{Key, Kind, Resource};
+use tokio::time::{sleep, timeout};
+
+use super::Scenario;
+use super::commands::Command;
+use super::view::{CLAIM, DATABASE, DATABASE_POD, View};
+use crate::dice::Dice;
+use crate::rare_paths::RollbackPath;
+use crate::workload::{LOOK, Operator, back_up, manifests, restore_from};
+use crate::world::{Care, Life, elapsed};
+
+/// How long an agent may take after its start to report its directories, and to obey the orders to remove some.
+const REPORT_TIME: Duration = Duration::from_millis(1_500);
+
+/// The person, during the life of one cluster.
+pub(super) struct Person<'a> {
+    pub(super) operator: &'a Operator,
+    pub(super) scenario: &'a Scenario,
+    pub(super) dice: &'a Dice,
+    pub(super) client: Client,
+    /// After a restore, the person waits for a silent node instead of declaring it off.
+    waits_for_nodes: bool,
+    /// The person has gone on without the node that had the last rows. So each generation may lack rows of the other.
+    has_diverged: Cell<bool>,
+}
+
+/// The file of a backup, and when it was complete.
+type Backup = (Duration, Vec<u8>);
+
+/// Does everything, and returns when the database runs again after the last restore.
+pub(super) async fn work(operator: &Operator, scenario: &Scenario) {
+    let dice = &operator.dice("rollback");
+    let person = || Person {
+        operator,
+        scenario,
+        dice,
+        client: operator.client(0),
+        waits_for_nodes: dice.one_in(3),
+        has_diverged: Cell::new(false),
+    };
+    person().create_claim().await;
+    let backups = RefCell::new(vec![(elapsed(), back_up(operator).await)]);
+    for _ in 0..dice.one_of(&[1, 1, 2]) {
+        let person = person();
+        tokio::select! {
+            biased;
+            () = Box::pin(person.use_cluster()) => {}
+            never = Box::pin(keep_backing_up(operator, dice, &backups)) => match never {},
+        }
+        Box::pin(person.restore_cluster(&backups)).await;
+    }
+    Box::pin(person().recover()).await;
+}
+
+async fn keep_backing_up(operator: &Operator, dice: &Dice, backups: &RefCell<Vec<Backup>>) -> Infallible {
+    loop {
+        sleep(dice.milliseconds(50..=900)).await;
+        let backup = back_up(operator).await;
+        backups.borrow_mut().push((elapsed(), backup));
+    }
+}
+
+impl Person<'_> {
+    /// Waits for all nodes first, because a node that a backup lacks has to be invited again.
+    async fn create_claim(&self) {
+        let class = &Key::new(Kind::StorageClass, "", manifests::DEFAULT_CLASS);
+        self.operator
+            .until_done(|client| async move { client.get(class).await })
+            .await;
+        let query = Query::new(Kind::Node, "");
+        let nodes = self.operator.shape().nodes;
+        while !(self.client.list(&query).await).is_ok_and(|list| list.items.len() == nodes) {
+            sleep(LOOK).await;
+        }
+        let mut claim = manifests::claim(None);
+        claim.metadata_mut().name = CLAIM.into();
+        self.operator.create(&claim).await;
+    }
+
+    /// Returns at the moment at which the cluster is lost, which may be in the middle of a command.
+    async fn use_cluster(&self) {
+        Box::pin(self.recover()).await;
+        let commands = async {
+            for _ in 0..self.dice.within(1..=3) {
+                if self.dice.one_in(4) {
+                    self.lose_node_of_database().await;
+                    self.run(Command::Restore).await;
+                } else {
+                    let command = self
+                        .dice
+                        .one_of(&[Command::Move, Command::Move, Command::Restore]);
+                    self.run(command).await;
+                }
+                while !self.is_working(&self.view().await).await {
+                    sleep(LOOK).await;
+                }
+                self.perhaps_delete_old_claims().await;
+                sleep(self.dice.milliseconds(50..=500)).await;
+            }
+        };
+        if timeout(self.dice.milliseconds(500..=15_000), Box::pin(commands))
+            .await
+            .is_err()
+        {
+            self.scenario.reach(RollbackPath::InterruptedCommand);
+        }
+    }
+
+    async fn lose_node_of_database(&self) {
+        let volume = self.view().await.volume.expect("the database runs");
+        let name = persistent_volume::only_node(&volume).expect("the volume is a directory");
+        self.cut_power(name, self.dice.milliseconds(4_000..=14_000));
+        while !self.scenario.time_off(name).is_zero() {
+            let nodes = self.view().await.nodes;
+            match nodes.iter().find(|found| found.metadata().name == name) {
+                Some(found) if node::is_declared_off(found) => {
+                    return self.scenario.reach(RollbackPath::DeadAtSwap);
+                }
+                Some(found) if !node::is_ready(found) => self.declare_off(found).await,
+                Some(_) | None => {}
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    fn cut_power(&self, node: &str, time: Duration) {
+        self.scenario.note(&format!("{node} loses power for {time:?}"));
+        self.scenario
+            .lock()
+            .off_until
+            .insert(node.into(), elapsed() + time);
+        self.operator.machine(node).call_for(Care::Reset);
+    }
+
+    /// Forgets the backups after the restored one, because they are of another line of history.
+    async fn restore_cluster(&self, backups: &RefCell<Vec<Backup>>) {
+        let index = self.dice.index(backups.borrow().len());
+        backups.borrow_mut().truncate(index + 1);
+        let (time, backup) = backups.borrow()[index].clone();
+        if self.dice.one_in(3) {
+            // The node with the last rows matters most.
+            let mut nodes = self.operator.shape().node_names();
+            let is_last = |node: &&String| self.scenario.lock().data.has_last_row_on(node);
+            let last = nodes.iter().find(is_last).cloned();
+            nodes.extend(last.iter().chain(&last).cloned());
+            self.cut_power(&self.dice.one_of(&nodes), self.dice.milliseconds(6_000..=12_000));
+            self.scenario.reach(RollbackPath::DeadAtRestore);
+        }
+        self.scenario.note(&format!("restores the backup of {time:.1?}"));
+        restore_from(self.operator, backup).await;
+        self.scenario.note("the restored cluster answers");
+    }
+
+    /// Applies the database's manifest, and follows the advice until all nodes are back and the database runs.
+    async fn recover(&self) {
+        let database = manifests::stateful_set_with_claims(DATABASE, 1);
+        self.operator.create(&database).await;
+        loop {
+            let view = self.view().await;
+            if self.are_all_nodes_back(&view) && self.is_working(&view).await {
+                break;
+            }
+            self.handle_silent_nodes(&view).await;
+            // The person reads the messages in any order.
+            match (self.dice.below(6), &view.incoming, view.newer()) {
+                (0, Some(incoming), _) => {
+                    self.scenario.reach(RollbackPath::Aborted);
+                    self.abort(incoming).await;
+                }
+                (1 | 2, Some(incoming), None) => {
+                    self.scenario.reach(RollbackPath::Repeated);
+                    self.run(Command::of(incoming)).await;
+                }
+                (3 | 4, _, Some(newer)) => self.choose_generation(&view, &newer).await,
+                _ => {}
+            }
+            sleep(LOOK).await;
+        }
+        self.scenario.note("the database runs");
+        self.perhaps_delete_old_claims().await;
+        sleep(REPORT_TIME / 3).await;
+        self.scenario.lock().data.chosen.clear();
+    }
+
+    /// The message warns that a silent node may have later data. So if it has, declaring it off is the choice of the earlier data.
+    /// A declaration that is in the backup counts, too.
+    async fn handle_silent_nodes(&self, view: &View) {
+        for silent in &view.nodes {
+            let name = &silent.metadata().name;
+            let is_off = !node::is_ready(silent) && !self.scenario.time_off(name).is_zero();
+            let is_declared_off = node::is_declared_off(silent);
+            if !is_off || !unknown_pods::is_set(silent) || (self.waits_for_nodes && !is_declared_off) {
+                continue;
+            }
+            if self.scenario.lock().data.has_last_row_on(name) {
+                self.has_diverged.set(true);
+                self.scenario.reach(RollbackPath::Diverged);
+            }
+            if !is_declared_off {
+                self.declare_off(silent).await;
+            }
+        }
+        if self.has_diverged.get() {
+            self.choose(&view.volume_name());
+            if let Some(newer) = view.newer() {
+                self.choose(&newer.directory);
+            }
+        }
+    }
+
+    async fn choose_generation(&self, view: &View, newer: &Generation) {
+        if view.claim.metadata().annotations.contains_key(ADOPT) {
+            return;
+        }
+        let present = view.volume_name();
+        let has_present_data = self.scenario.lock().data.is_protected(&present);
+        if has_present_data && self.dice.one_in(3) {
+            self.scenario.reach(RollbackPath::Kept);
+            self.choose(&present);
+            self.adopt(&present).await;
+        } else {
+            self.scenario.reach(RollbackPath::Adopted);
+            // This is no choice: the message promises the later data, so following it must cost no row.
+            self.adopt(&newer.directory).await;
+        }
+    }
+
+    /// Records that the person accepts the rows of this volume in place of the acknowledged ones.
+    pub(super) fn choose(&self, volume: &str) {
+        self.scenario.lock().data.chosen.insert(volume.into());
+    }
+
+    async fn perhaps_delete_old_claims(&self) {
+        for old in self.view().await.old_claims {
+            if self.dice.one_in(2) {
+                let volume = &persistent_volume_claim::spec(&old).volume_name;
+                self.scenario.note(&format!("deletes the old claim of {volume}"));
+                self.scenario.reach(RollbackPath::DeletedOldClaim);
+                self.scenario.lock().data.release(volume);
+                self.delete(&old).await;
+            }
+        }
+    }
+
+    fn are_all_nodes_back(&self, view: &View) -> bool {
+        let last_start = self.scenario.lock().off_until.values().max().copied();
+        let mut nodes = view.nodes.iter();
+        last_start.is_none_or(|start| elapsed() > start + REPORT_TIME)
+            && nodes.all(|found| node::is_ready(found) && !unknown_pods::is_set(found))
+    }
+
+    /// Whether the database runs with the claim's volume, and no message asks for anything.
+    async fn is_working(&self, view: &View) -> bool {
+        if view.incoming.is_some() || view.newer().is_some() || maintenance::condition(&view.claim).is_some()
+        {
+            return false;
+        }
+        let database = self.client.get_as::<Pod>("default", DATABASE_POD).await;
+        let life = database
+            .ok()
+            .and_then(|found| self.running(&found.metadata().uid));
+        life.is_some_and(|life| life.volumes == [view.volume_name()] && life.from + LOOK < elapsed())
+    }
+
+    /// The running container of the pod with this uid.
+    pub(super) fn running(&self, pod_uid: &str) -> Option<Life> {
+        let mut lives = self.scenario.lives.all().into_iter();
+        lives.find(|life| *life.id.pod_uid == *pod_uid && life.end.is_none())
+    }
+
+    pub(super) async fn view(&self) -> View {
+        loop {
+            match View::read(self.client.clone()).await {
+                Ok(view) => return view,
+                Err(_) => sleep(LOOK).await,
+            }
+        }
+    }
+
+    pub(super) async fn wait_for(&self, is_done: impl Fn(&View) -> bool) {
+        while !is_done(&self.view().await) {
+            sleep(LOOK).await;
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! What the person reads from the API before each step.
+
+use std::sync::Arc;
+
+use bosun_client::{ApiError, Client, Query};
+use bosun_core::kinds::{node, persistent_volume_claim};
+use bosun_core::volumes::generations::{self, Generation};
+use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::{Kind, Resource};
+
+/// The StatefulSet of the database, its pod, and its claim.
+pub(super) const DATABASE: &str = "db";
+pub(super) const DATABASE_POD: &str = "db-0";
+pub(super) const CLAIM: &str = "data-db-0";
+/// The incoming claim, and the pod that fills it.
+pub(super) const INCOMING: &str = "data-db-0.incoming";
+
+/// The claim of the database, and the objects around it.
+pub(super) struct View {
+    pub(super) claim: Arc<PersistentVolumeClaim>,
+    pub(super) incoming: Option<Arc<PersistentVolumeClaim>>,
+    /// The claims that keep the old volumes of swaps and adoptions.
+    pub(super) old_claims: Vec<Arc<PersistentVolumeClaim>>,
+    pub(super) volume: Option<Arc<PersistentVolume>>,
+    pub(super) nodes: Vec<Arc<Node>>,
+}
+
+impl View {
+    pub(super) async fn read(client: Client) -> Result<Self, ApiError> {
+        let mut claims: Vec<Arc<PersistentVolumeClaim>> = client
+            .list_as(Query::new(Kind::PersistentVolumeClaim, "default"))
+            .await?;
+        let mut take = |name: &str| {
+            claims
+                .extract_if(.., |claim| claim.metadata().name == name)
+                .next()
+        };
+        let claim = take(CLAIM).expect("each backup has the claim");
+        let incoming = take(INCOMING);
+        let volume = match persistent_volume_claim::spec(&claim).volume_name.as_str() {
+            "" => None,
+            name => Some(client.get_as("", name).await?),
+        };
+        Ok(Self {
+            claim,
+            incoming,
+            old_claims: claims,
+            volume,
+            nodes: client.list_as(Query::new(Kind::Node, "")).await?,
+        })
+    }
+
+    /// The name of the claim's volume, or the name that its first volume gets.
+    pub(super) fn volume_name(&self) -> String {
+        match &self.volume {
+            Some(volume) => volume.metadata().name.clone(),
+            None => format!("pvc-{}", self.claim.metadata().uid),
+        }
+    }
+
+    /// The directory with later data that a node has reported.
+    pub(super) fn newer(&self) -> Option<Generation> {
+        generations::newer(self.volume.as_ref()?)
+    }
+
+    pub(super) fn ready_nodes(&self) -> Vec<String> {
+        let ready = self.nodes.iter().filter(|found| node::is_ready(found));
+        ready.map(|found| found.metadata().name.clone()).collect()
+    }
+}

@@ -94,7 +94,9 @@ pub fn directory(snapshot: &Snapshot, node: &str, directory: &VolumeDirectory, n
     {
         let mut noted = volume.as_ref().clone();
         if found.is_of(volume) {
+            // The lost cluster has kept this directory, so a generation that was reported earlier is not the newer one.
             generations::set(&mut noted, found.number);
+            generations::forget_newer(&mut noted);
         } else {
             generations::set_newer(&mut noted, &found);
         }

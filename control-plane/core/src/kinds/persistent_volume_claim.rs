@@ -15,6 +15,7 @@ use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
+use crate::volumes::generations::ADOPT;
 
 /// The phases.
 pub mod phase {
@@ -224,7 +225,11 @@ fn granted_bytes(claim: &PersistentVolumeClaim) -> i64 {
 }
 
 /// Marks an incoming claim of a restored state. The lost cluster may have finished or undone its command since.
+/// Also withdraws a claim's choice of a generation, because the person has not seen the generations that came after the backup.
 pub(crate) fn mark_restored(claim: &mut Arc<PersistentVolumeClaim>) {
+    if claim.metadata().annotations.contains_key(ADOPT) {
+        Arc::make_mut(claim).metadata_mut().annotations.remove(ADOPT);
+    }
     if claim.metadata().annotations.contains_key(COMMAND) {
         let annotations = &mut Arc::make_mut(claim).metadata_mut().annotations;
         annotations.insert(RESTORED.into(), "true".into());

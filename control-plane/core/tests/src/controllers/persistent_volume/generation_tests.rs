@@ -166,6 +166,30 @@ fn no_choice_is_carried_out_before_all_nodes_have_reported() {
 }
 
 #[test]
+fn a_directory_that_the_lost_cluster_has_kept_outranks_an_earlier_report() {
+    let (mut fixture, old, new) = restored(MOVE, 0);
+    let kept = VolumeDirectory {
+        generation: new.generation + 1,
+        ..old
+    };
+    report(&mut fixture, "n2", &[&new]);
+    report(&mut fixture, "n1", &[&kept]);
+    assert_eq!(obstacle(&fixture, "data"), "");
+}
+
+#[test]
+fn a_choice_from_a_backup_is_not_carried_out() {
+    let (mut fixture, old, new) = restored(MOVE, 0);
+    report(&mut fixture, "n2", &[&new]);
+    annotate(&mut fixture, "data", ADOPT, &old.name);
+    let backup = fixture.backup();
+    fixture.restore(&backup);
+    report(&mut fixture, "n1", &[&old]);
+    report(&mut fixture, "n2", &[&new]);
+    assert!(obstacle(&fixture, "data").contains("bosun volume adopt data"));
+}
+
+#[test]
 fn a_restored_command_waits_for_a_person() {
     let mut fixture = database();
     take(&mut fixture, &RESTORE[..4]);

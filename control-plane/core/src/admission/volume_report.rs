@@ -119,10 +119,15 @@ fn bind_found(
     }
     let class = volumes::class_of(snapshot, claim).filter(|class| storage_class::is_local(class))?;
     let mut volume = volumes::found_volume(claim, found, snapshot.find::<Node>("", &found.node)?, now);
-    let policy = class
-        .reclaim_policy
-        .as_deref()
-        .unwrap_or(persistent_volume::DELETE);
+    // The copy of a restored command may be the only one.
+    let policy = if persistent_volume_claim::is_restored(claim) {
+        persistent_volume::RETAIN
+    } else {
+        class
+            .reclaim_policy
+            .as_deref()
+            .unwrap_or(persistent_volume::DELETE)
+    };
     volume
         .spec
         .get_or_insert_default()

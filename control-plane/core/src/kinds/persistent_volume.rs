@@ -1,6 +1,6 @@
 //! PersistentVolumes: defaults, checks, columns, and where their data is.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{
@@ -10,6 +10,7 @@ use bosun_proto::core_v1::{
 use bosun_proto::scalars::{Quantity, Time};
 pub use bosun_proto::volumes::is_provisioned;
 
+use super::persistent_volume_claim::INCOMING_SUFFIX;
 use super::selector::check_node_selector;
 use super::{Column, Rules, age, external_deletion, or_none, volume_holder};
 use crate::field_error::FieldError;
@@ -428,4 +429,13 @@ fn source_names(source: Option<&PersistentVolumeSource>) -> Vec<&'static str> {
     ];
     let given = all.into_iter().filter(|(_, is_given)| *is_given);
     given.map(|(name, _)| name).collect()
+}
+
+/// Retains the volume of a restored incoming claim. The lost cluster may have swapped it in, and deleted the old one.
+pub(crate) fn mark_restored(volume: &mut Arc<PersistentVolume>) {
+    let owner = spec(volume).claim_ref.as_ref();
+    if owner.is_some_and(|owner| owner.name.ends_with(INCOMING_SUFFIX)) {
+        let spec = Arc::make_mut(volume).spec.get_or_insert_default();
+        spec.persistent_volume_reclaim_policy = RETAIN.into();
+    }
 }

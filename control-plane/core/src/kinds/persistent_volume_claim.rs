@@ -15,7 +15,6 @@ use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
-use crate::volumes::generations::ADOPT;
 
 /// The phases.
 pub mod phase {
@@ -33,6 +32,10 @@ pub const PROTECTION: &str = "kubernetes.io/pvc-protection";
 pub const REPLACES: &str = "bosun.dev/replaces";
 /// The annotation of an incoming claim with the command that has created it.
 pub const COMMAND: &str = "bosun.dev/command";
+/// The annotation by which a claim chooses between its volume and the newer generation. The value is the name of either.
+pub const ADOPT: &str = "bosun.dev/adopt";
+/// Ends the name of an incoming claim, and of the pod that fills it.
+pub const INCOMING_SUFFIX: &str = ".incoming";
 /// The annotation of an incoming claim that comes from a backup of the cluster.
 const RESTORED: &str = "bosun.dev/restored";
 /// Names the StorageClass in manifests that are older than the field. Source: Kubernetes.

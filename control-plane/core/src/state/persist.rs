@@ -14,7 +14,7 @@ use super::requests::CompletedRequest;
 use super::snapshot::{Snapshot, at_version};
 use super::write::version_of;
 use crate::kinds::node::unknown_pods;
-use crate::kinds::persistent_volume_claim;
+use crate::kinds::{persistent_volume, persistent_volume_claim};
 
 /// The longest possible message. A larger length is damaged.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -107,6 +107,7 @@ impl Snapshot {
                 object = at_version(object, version);
                 match &mut object {
                     Object::Node(node) => unknown_pods::set(Arc::make_mut(node)),
+                    Object::PersistentVolume(volume) => persistent_volume::mark_restored(volume),
                     Object::PersistentVolumeClaim(claim) => persistent_volume_claim::mark_restored(claim),
                     _ => {}
                 }

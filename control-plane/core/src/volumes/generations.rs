@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::classes::class_of;
 use super::{clones, directory_owner, ephemeral};
+pub use crate::kinds::persistent_volume_claim::ADOPT;
 use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::Snapshot;
 
@@ -17,8 +18,6 @@ pub const FORMAT: u32 = 9;
 pub const GENERATION: &str = "bosun.dev/generation";
 /// The annotation of a volume with a later [`Generation`] of its claim, in JSON.
 pub const NEWER: &str = "bosun.dev/newer-generation";
-/// The annotation by which a claim chooses between its volume and the newer generation. The value is the name of either.
-pub const ADOPT: &str = "bosun.dev/adopt";
 /// The type of the condition that a claim has while its volume has [`NEWER`].
 pub const CONDITION: &str = "NewerGeneration";
 

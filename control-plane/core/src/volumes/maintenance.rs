@@ -7,11 +7,10 @@ use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition
 use bosun_proto::{Key, Resource};
 
 use crate::kinds::persistent_volume_claim::COMMAND;
+pub use crate::kinds::persistent_volume_claim::INCOMING_SUFFIX;
 use crate::kinds::{is_controlled_by, persistent_volume_claim, pod};
 use crate::state::Snapshot;
 
-/// Ends the name of an incoming claim, and of the pod that fills it.
-pub const INCOMING_SUFFIX: &str = ".incoming";
 /// The annotation by which a command asks the controller to set the [`DEADLINE`] of its incoming claim. The controller removes it.
 pub const RENEW: &str = "bosun.dev/renew";
 /// The annotation of an incoming claim with the time at which the controller undoes its command.

@@ -112,7 +112,7 @@ async fn offer(
     let present = &persistent_volume_claim::spec(claim).volume_name;
     if present.is_empty() {
         let as_latest = |volume: &mut PersistentVolume| {
-            generations::set(volume, generations::next(Some(volume), context.now()))
+            generations::set(volume, generations::next(Some(volume), context.now()));
         };
         return directories::create_volume(context, client, directory, claim, as_latest)
             .await

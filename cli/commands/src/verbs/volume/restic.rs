@@ -96,7 +96,7 @@ impl Runner<'_> {
         match node {
             // The first pod of the repository's claim decides where its volume is.
             Some(node) if matches!(repository.location, Location::Folder { .. }) => {
-                pod_specs::require_node(&mut spec, node)
+                pod_specs::require_node(&mut spec, node);
             }
             // That node will need the image anyway.
             Some(node) => pod_specs::prefer_node(&mut spec, node),

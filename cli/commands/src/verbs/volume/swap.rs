@@ -428,6 +428,12 @@ impl<'a> Swap<'a> {
             },
         )
         .await?;
+        let copy = &persistent_volume_claim::spec(incoming).volume_name;
+        if persistent_volume_claim::is_restored(incoming) && !copy.is_empty() {
+            self.context.terminal.note(&format!(
+                "pv/{copy} keeps the copy, because the lost cluster may have deleted the original"
+            ));
+        }
         self.wait(async || {
             Ok(match self.find::<PersistentVolumeClaim>(&metadata.name).await? {
                 Some(left) if left.metadata().uid == metadata.uid => {

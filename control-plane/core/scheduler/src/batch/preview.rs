@@ -11,7 +11,7 @@ impl<'a> Batch<'a> {
         let by_preemption = |batch: &mut Self| Some(batch.victims(group, pod, None, true)?.0);
         match self.node_now(group, pod).or_else(|| by_preemption(self)) {
             Some(node_index) => Ok(self.node_infos[node_index].name()),
-            None => Err(self.why_not(group).to_string()),
+            None => Err(self.why_not(group).clone()),
         }
     }
 }

@@ -205,6 +205,33 @@ fn a_restored_command_waits_for_a_person() {
 }
 
 #[test]
+fn undoing_a_restored_move_keeps_a_copy_that_no_pod_has_used() {
+    for done in 1..MOVE.len() {
+        let (mut fixture, _, new) = restored(MOVE, done);
+        let unused = VolumeDirectory {
+            claim_uid: uid(&fixture, INCOMING),
+            claim: INCOMING.into(),
+            former_claim_uids: Vec::new(),
+            generation: 0,
+            ..new
+        };
+        report(&mut fixture, "n1", &[]);
+        report(&mut fixture, "n2", &[&unused]);
+        fixture.delete(&key(INCOMING), Some("Foreground"));
+        fixture.advance(2);
+        fixture.stop_all();
+        fixture.advance(5);
+        let snapshot = fixture.snapshot();
+        assert!(snapshot.get(&key(INCOMING)).is_none(), "after step {done}");
+        assert!(
+            snapshot.find::<PersistentVolume>("", &unused.name).is_some(),
+            "after step {done}"
+        );
+        assert_eq!(volumes::removals(&snapshot, "n2"), [], "after step {done}");
+    }
+}
+
+#[test]
 fn a_move_is_undone_when_its_command_stops_renewing() {
     let mut fixture = database();
     take(&mut fixture, &MOVE[..5]);

@@ -133,10 +133,12 @@ pub(super) fn a_failed_backup_says_why_and_does_not_count(cluster: &Cluster) {
 
     assert_eq!(snapshot_count(cluster, "--secret backups"), 1);
     for name in FAILING {
-        cluster.until_it_says(
-            "logs cronjob/alert --all",
-            &format!("default/data-{name}-0-backup"),
-        );
+        let job = match name {
+            // It fails before the backup begins.
+            "password" => "default/bosun-repository-".to_owned(),
+            _ => format!("default/data-{name}-0-backup"),
+        };
+        cluster.until_it_says("logs cronjob/alert --all", &job);
     }
     cluster.until_it_says("logs cronjob/alert --all", "default/gone");
 }

@@ -100,5 +100,8 @@ pub(super) fn an_interrupted_backup_leaves_no_lock_behind_sftp(cluster: &Cluster
     laptop.stop("backup", "TERM");
     backup.wait().expect_err("an interrupted backup fails");
     // A lock would hold this backup up for 30 minutes.
-    laptop.says("bosun volume backup data-files-0 --timeout 2m", SHARED_NODE);
+    laptop.says(
+        "bosun volume backup data-files-0 --secret backups --timeout 2m",
+        SHARED_NODE,
+    );
 }

@@ -71,6 +71,7 @@ fn poll<T>(timeout: Duration, mut check: impl FnMut() -> Result<T, String>) -> T
             Ok(value) => return value,
             Err(problem) => assert!(start.elapsed() < timeout, "waited in vain: {problem}"),
         }
+        // Another machine sends no signal when its state changes. The pause leaves it the processor.
         std::thread::sleep(POLL_PAUSE);
     }
 }

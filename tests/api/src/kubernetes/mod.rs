@@ -1,5 +1,5 @@
 //! Kubernetes as the judge: sends Bosun the requests that a real API server has answered, and compares the answers.
-//! `tests/api/src/kubernetes/recorder/record` makes the requests and records them anew.
+//! To record the answers of Kubernetes again, run `tests/api/src/kubernetes/recorder/record`.
 #![expect(clippy::disallowed_methods, reason = "reads and writes real files")]
 
 mod differences;

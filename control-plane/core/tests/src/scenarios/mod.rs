@@ -1,5 +1,6 @@
 //! Kubernetes as the judge of the controllers: plays the scenarios that a real control plane has played, and compares the objects
-//! after each step. `recorder/scenarios.py` defines them, and `tests/api/src/kubernetes/recorder/record scenarios` records them anew.
+//! after each step. `recorder/scenarios.py` defines the scenarios.
+//! To record the objects of Kubernetes again, run `tests/api/src/kubernetes/recorder/record scenarios`.
 
 mod intended;
 mod replay;

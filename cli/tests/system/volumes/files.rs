@@ -8,11 +8,14 @@ pub(super) const CLAIM: &str = "data-files-0";
 const WRITE: &str = r#"
 mkdir -m 2750 folder; head -c 8M /dev/urandom >folder/large; ln folder/large link; ln -s /nowhere symlink; mkfifo pipe
 truncate -s 100M holes; echo end >>holes; chmod 4600 holes; date >"-odd\\n
-name"; mkdir closed; touch closed/file; chmod 500 closed"#;
+name"; mkdir closed; touch closed/file
+for block in $(seq 0 32 3200); do dd if=/dev/urandom of=closed/image bs=4k count=1 seek=$block status=none; done
+ln closed/image closed/same; chmod 400 closed/image; chmod 500 closed"#;
 
 const FINGERPRINT: &str = r#"
 find . -mindepth 1 ! -name runs -printf "%p %y %m %U:%G %n %l %Ts\n" -type f -exec cksum {} + | sort
-[ "$(du -k holes | cut -f 1)" -lt 10000 ] || echo "the holes are filled""#;
+[ "$(du -k holes | cut -f 1)" -lt 10000 ] || echo "the holes are filled"
+[ "$(du -k closed/image | cut -f 1)" -lt 1000 ] || echo "the small holes are filled""#;
 
 /// The pod records its starts and stops in the file `runs`. So it writes once more while it stops, which a move must not lose.
 pub(super) fn start(cluster: &Cluster) {

@@ -22,7 +22,11 @@ use crate::output::age;
 use crate::output::terminal::print_line;
 use crate::verbs::cordon::node_name;
 
-const SCRIPT: &str = concat!(include_str!("new_volume.sh"), include_str!("restore.sh"));
+const SCRIPT: &str = concat!(
+    include_str!("new_volume.sh"),
+    include_str!("holes.sh"),
+    include_str!("restore.sh")
+);
 
 /// The arguments.
 #[derive(Debug, ClapArgs)]

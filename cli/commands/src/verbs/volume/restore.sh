@@ -25,18 +25,32 @@ else
     echo 'Cannot lock the repository, perhaps because it is read-only. A backup that prunes it meanwhile can fail this restore.' >&2
     lock=--no-lock
 fi
-restic restore "$lock" --sparse --verify "$@" &
-# restic must get the time to remove its lock.
-trap 'kill $! 2>/dev/null && wait' EXIT
-# Other pods write to the disk meanwhile, and the files may take more room than they did on the old disk.
-while kill -0 $! 2>/dev/null; do
-    sleep 0.2
-    check_room 0
-done
-wait $!
-trap - EXIT
-sync -f /data
+restore_files() {
+    restic restore "$lock" --sparse --verify "$@" &
+    # restic must get the time to remove its lock.
+    trap 'kill $! 2>/dev/null && wait' EXIT
+    # Other pods write to the disk meanwhile, and the files may take more room than they did on the old disk.
+    while kill -0 $! 2>/dev/null; do
+        sleep 0.2
+        check_room 0
+    done
+    wait $!
+    trap - EXIT
+}
+
+have_files_grown() {
+    taken=$(($(du -sk /data | cut -f 1) << 10))
+    [ "$taken" -gt $((BOSUN_DISK_BYTES + BOSUN_DISK_BYTES / 10 + (1 << 20))) ]
+}
+
+restore_files "$@"
 # restic fills the holes that are smaller than the blocks in which it stores a file.
-taken=$(($(du -sk /data | cut -f 1) << 10))
-[ "$taken" -le $((BOSUN_DISK_BYTES + BOSUN_DISK_BYTES / 10 + (1 << 20))) ] ||
-    echo "The files take $((taken >> 20)) MiB instead of $((BOSUN_DISK_BYTES >> 20)). restic fills small holes; 'fallocate --dig-holes FILE' frees them."
+if have_files_grown; then
+    interruptible dig_holes
+    # restic compares each file with the snapshot, writes only what differs, and sets the metadata.
+    restore_files "$@"
+fi
+sync -f /data
+if have_files_grown; then
+    echo "The files take $((taken >> 20)) MiB instead of $((BOSUN_DISK_BYTES >> 20)). If they had holes, 'fallocate --dig-holes FILE' frees them."
+fi

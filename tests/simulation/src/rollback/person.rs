@@ -196,20 +196,18 @@ impl Person<'_> {
     }
 
     /// The message warns that a silent node may have later data. So if it has, declaring it off is the choice of the earlier data.
-    /// A declaration that is in the backup counts, too.
     async fn handle_silent_nodes(&self, view: &View) {
         for silent in &view.nodes {
             let name = &silent.metadata().name;
             let is_off = !node::is_ready(silent) && !self.scenario.time_off(name).is_zero();
-            let is_declared_off = node::is_declared_off(silent);
-            if !is_off || !unknown_pods::is_set(silent) || (self.waits_for_nodes && !is_declared_off) {
+            if !is_off || !unknown_pods::is_set(silent) || self.waits_for_nodes {
                 continue;
             }
             if self.scenario.lock().data.has_last_row_on(name) {
                 self.has_diverged.set(true);
                 self.scenario.reach(RollbackPath::Diverged);
             }
-            if !is_declared_off {
+            if !node::is_declared_off(silent) {
                 self.declare_off(silent).await;
             }
         }

@@ -71,6 +71,14 @@ pub(crate) fn keep_until_released(node: &mut Node) {
     }
 }
 
+/// Removes each taint that says that the machine is off.
+pub(crate) fn forget_declared_off(node: &mut Node) {
+    if let Some(spec) = &mut node.spec {
+        spec.taints
+            .retain(|taint| taint.key != OUT_OF_SERVICE || is_until_released(taint));
+    }
+}
+
 /// Whether the taint goes when its node has released its volumes.
 pub fn is_until_released(taint: &Taint) -> bool {
     taint.key == OUT_OF_SERVICE && taint.value == RELEASING_VOLUMES

@@ -13,8 +13,14 @@ pub fn is_set(node: &Node) -> bool {
 }
 
 /// Gives the condition to a node of a restored state. The nodes of older agents need none: all their fenced pods end with the lease.
+///
+/// An earlier `bosun declare-off` no longer counts, because the machine may have come back after the backup.
 pub fn set(node: &mut Node) {
-    if is_set(node) || !node::follows_node_loss_policies(node) {
+    if !node::follows_node_loss_policies(node) {
+        return;
+    }
+    node::taints::forget_declared_off(node);
+    if is_set(node) {
         return;
     }
     node.status.get_or_insert_default().conditions.push(NodeCondition {

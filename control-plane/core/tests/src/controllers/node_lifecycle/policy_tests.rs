@@ -378,6 +378,12 @@ fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
     ));
     lose(&mut fixture, 0);
     assert!(!fixture.snapshot().has_nodes_with_unknown_pods());
+
+    // The machine may have come back after the backup.
+    let backup = fixture.backup();
+    fixture.restore(&backup);
+    lose(&mut fixture, 1_000_000);
+    assert!(fixture.snapshot().has_nodes_with_unknown_pods());
 }
 
 #[test]

@@ -38,10 +38,11 @@ fn a_restored_cluster_keeps_and_adopts_the_later_data() {
         );
         cluster.laptop.refuses(&again, "bosun volume adopt");
         if step.is_some() {
-            cluster.laptop.says(
+            let output = cluster.laptop.says(
                 &format!("bosun volume move {CLAIM} --abort"),
                 "bosun volume adopt",
             );
+            assert!(output.contains("keeps the copy"), "{output}");
         }
         cluster.until_it_says("get pod files-0 -o yaml", "bosun volume adopt");
         cluster.until_it_says("volume directories", &format!("default/{CLAIM}"));

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::{Cluster, User};
-use super::repositories::secret;
+use super::repositories::{self, secret};
 use super::writers;
 
 const AS_MEMBER: &str = "XDG_CONFIG_HOME=/run/member bosun --context member";
@@ -104,4 +104,39 @@ pub(super) fn an_interrupted_backup_leaves_no_lock_behind_sftp(cluster: &Cluster
         "bosun volume backup data-files-0 --secret backups --timeout 2m",
         SHARED_NODE,
     );
+}
+
+#[test]
+fn options_are_kept_and_the_commands_follow_the_claims_pod() {
+    let cluster = &Cluster::start(User::Root);
+    let laptop = &cluster.laptop;
+    repositories::start_rest_server(cluster);
+    let claim = |name: &str| {
+        format!(
+            "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: {name}}},
+              spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 1Mi}}}}}}}}\n---\n"
+        )
+    };
+    cluster.apply(&format!(
+        "{}{}{{apiVersion: apps/v1, kind: StatefulSet, metadata: {{name: db}}, spec: {{selector: {{matchLabels: {{app: db}}}}, template: {{
+          metadata: {{labels: {{app: db}}}}, spec: {{runtimeClassName: bosun-image, terminationGracePeriodSeconds: 1,
+          securityContext: {{runAsUser: 999, runAsGroup: 1234}},
+          containers: [{{name: c, image: busybox, command: [sleep, \"3600\"], volumeMounts: [{{name: a, mountPath: /data}}, {{name: b, mountPath: /log}}]}}],
+          volumes: [{{name: a, persistentVolumeClaim: {{claimName: data}}}}, {{name: b, persistentVolumeClaim: {{claimName: log}}}}]}}}}}}}}",
+        claim("data"),
+        claim("log")
+    ));
+    laptop.until("bosun exec db-0 -- sh -c 'date >/data/file'");
+    let output = laptop.says(
+        "bosun volume backup data --secret backups --freeze 77s",
+        "also write to pvc/log",
+    );
+    assert!(!output.contains("both on node"), "{output}");
+    cluster.bosun("volume backup data --keep last=1");
+    laptop.says("bosun get cronjob data-backup -o json | grep freeze", "77");
+    cluster.bosun("volume backup data --live --schedule @yearly");
+    laptop.says("bosun describe pvc data", "Next backups: live");
+    cluster.bosun("volume restore data --user 999");
+    cluster.until_it_says("exec db-0 -- stat -c %u:%g /data/file", "999:1234");
+    laptop.until("! bosun get pods -o name | grep -v 'db-0\\|repository-0\\|data-backup'");
 }

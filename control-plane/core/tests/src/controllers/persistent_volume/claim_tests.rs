@@ -225,6 +225,20 @@ fn the_disks_of_nodes_are_not_promised_twice() {
 }
 
 #[test]
+fn the_pods_of_one_batch_do_not_share_the_same_free_space() {
+    let mut fixture = cluster();
+    fixture.apply(
+        "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {replicas: 3, podManagementPolicy: Parallel, selector: \
+         {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: x}]}}, volumeClaimTemplates: \
+         [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 6Gi}}}}]}}",
+    );
+    fixture.settle();
+    let mut nodes = ["db-0", "db-1", "db-2"].map(|name| node_of(&fixture, name));
+    nodes.sort();
+    assert_eq!(nodes, ["", "n1", "n2"]);
+}
+
+#[test]
 fn a_claim_grows_as_soon_as_there_is_room_and_says_once_why_it_waits() {
     let mut fixture = Fixture::default();
     fixture.add_node("n1", &ROOM);

@@ -24,6 +24,10 @@ fn only_the_node_of_a_volume_says_what_it_uses() {
         let usages = [(reporter.to_owned(), Arc::clone(&usage))].into();
         let facts = ClaimFacts::all(&fixture.snapshot(), None, &usages).remove(0);
         assert_eq!((facts.node.as_ref(), facts.used_bytes), (Some(&node), expected));
+        assert_eq!(
+            facts.driver.as_deref(),
+            Some(bosun_proto::volumes::LOCAL_PROVISIONER)
+        );
         assert!(ClaimFacts::all(&fixture.snapshot(), Some("other"), &usages).is_empty());
     }
 }
@@ -60,5 +64,24 @@ fn the_last_backup_is_the_latest_success_since_the_claim_was_created() {
             expected.map(|seconds| created.plus_seconds(seconds)),
             "{name}"
         );
+    }
+}
+
+#[test]
+fn backups_are_live_if_they_read_the_claim_itself() {
+    for (source, expected) in [
+        ("persistentVolumeClaim: {claimName: data}", true),
+        ("emptyDir: {}", false),
+    ] {
+        let mut fixture = cluster();
+        add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+        add_pod(&mut fixture, "db", "data");
+        fixture.apply(&format!(
+            "{{apiVersion: batch/v1, kind: CronJob, metadata: {{name: a, annotations: {{bosun.dev/backup-of: data}}}}, spec: {{schedule: '@daily', \
+             jobTemplate: {{spec: {{template: {{spec: {{restartPolicy: Never, volumes: [{{name: data, {source}}}], containers: [{{name: a, image: x, \
+             env: [{{name: BOSUN_KEEP}}]}}]}}}}}}}}}}}}"
+        ));
+        let facts = ClaimFacts::all(&fixture.snapshot(), None, &BTreeMap::new()).remove(0);
+        assert_eq!(facts.next_backup_is_live, expected, "{source}");
     }
 }

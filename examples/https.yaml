@@ -227,7 +227,7 @@ spec:
                     # `renew` needs an account, and neither notices a new host name nor drops an old one.
                     action=run
                     if cmp -s request /certificate/request && [ -e "accounts/$(echo "$directory" | cut -d / -f 3 | tr : _)/$email/account.json" ]; then
-                      cp /certificate/tls.crt "certificates/$1.crt"
+                      cp /certificate/tls.crt "certificates/$(cat /certificate/name 2>/dev/null || echo "$1").crt"
                       action="renew --days ${renewDays:-30} --no-random-sleep"
                     fi
 
@@ -239,7 +239,10 @@ spec:
                     sleep 2
 
                     /lego --path . --server "$directory" --email "$email" --accept-tos --http --http.webroot www $(printf ' -d %s' "$@") $action
-                    [ ! -e "certificates/$1.key" ] || { mv "certificates/$1.crt" tls.crt && mv "certificates/$1.key" tls.key; }
+                    # lego writes a key only for a new certificate, and names its files after the first host in punycode.
+                    for key in certificates/*.key; do
+                      [ ! -e "$key" ] || { basename "$key" .key >name && mv "${key%.key}.crt" tls.crt && mv "$key" tls.key; }
+                    done
                   ) >log 2>&1
                   echo $? >status
 
@@ -250,7 +253,7 @@ spec:
                   }
                   tar -czf accounts.tgz accounts || exit 1
                   secret account Opaque accounts.tgz >secrets.yaml
-                  [ ! -e tls.key ] || secret certificate kubernetes.io/tls tls.crt tls.key request >>secrets.yaml
+                  [ ! -e tls.key ] || secret certificate kubernetes.io/tls tls.crt tls.key request name >>secrets.yaml
               volumeMounts:
                 - {name: work, mountPath: /work}
                 - {name: account, mountPath: /account}

@@ -16,6 +16,9 @@ use crate::validation::names;
 /// The longest name, as for most kinds.
 const NAME_BYTES_MAX: usize = 253;
 
+/// The annotation with the time at which another archive was last loaded under this name.
+pub const REPLACED_AT: &str = "bosun.dev/replaced-at";
+
 static NO_SPEC: LazyLock<LoadedImageSpec> = LazyLock::new(LoadedImageSpec::default);
 
 impl Rules for LoadedImage {

@@ -6,6 +6,8 @@ use crate::output::live_lines::LiveLines;
 use crate::output::terminal::print_line;
 use anyhow::{Result, bail, ensure};
 use bosun_client::{ApiError, Client, PatchKind};
+use bosun_core::kinds::loaded_image::{self, REPLACED_AT};
+use bosun_proto::Time;
 use bosun_proto::images::{UPLOAD_WARNING, image_of};
 use bosun_proto::images_v1::{ImageCopy, LoadedImage};
 use bosun_proto::{Object, Resource as _};
@@ -38,7 +40,7 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
         if let Some(warning) = image.metadata_mut().annotations.remove(UPLOAD_WARNING) {
             context.terminal.warning(&warning);
         }
-        write(&client, &image.clone().into()).await?;
+        write(&client, image, context.now()).await?;
     }
     for image in &images {
         let name = image_of(&image.metadata().name);
@@ -56,10 +58,18 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
     Ok(())
 }
 
-async fn write(client: &Client, image: &Object) -> Result<(), ApiError> {
-    match client.create(image, false).await {
+async fn write(client: &Client, loaded: &LoadedImage, now: Time) -> Result<(), ApiError> {
+    let image = Object::from(loaded.clone());
+    match client.create(&image, false).await {
         Err(error) if error.is_already_exists() => {
-            let patch = json!({"spec": image.to_json()["spec"]});
+            let mut patch = json!({"spec": image.to_json()["spec"]});
+            let metadata = loaded.metadata();
+            let stored = client
+                .get_as::<LoadedImage>(&metadata.namespace, &metadata.name)
+                .await?;
+            if loaded_image::spec(&stored).sha256 != loaded_image::spec(loaded).sha256 {
+                patch["metadata"] = json!({"annotations": {REPLACED_AT: now}});
+            }
             client
                 .patch(&image.key(), PatchKind::Merge, &patch, false)
                 .await

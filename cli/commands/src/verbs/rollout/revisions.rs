@@ -2,6 +2,7 @@
 
 use super::{Chosen, change, check_not_paused};
 use crate::command_context::CommandContext;
+use crate::failure::AlreadyReported;
 use crate::output::names::reference;
 use crate::output::table::Table;
 use crate::output::terminal::{print_bytes, print_line, print_lines};
@@ -15,11 +16,14 @@ use bosun_core::kinds::controller_revision::{self, REVISION_LABEL};
 use bosun_core::kinds::deployment::revision::{
     CHANGE_CAUSE_ANNOTATION, is_same, is_shared, number, template_of,
 };
-use bosun_core::kinds::{daemon_set, deployment, replica_set, stateful_set};
+use bosun_core::kinds::loaded_image::REPLACED_AT;
+use bosun_core::kinds::{daemon_set, deployment, pod, replica_set, stateful_set};
 use bosun_proto::core_v1::PodTemplateSpec;
+use bosun_proto::images::loaded_key;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Key, Kind, Object, Time};
 use clap::Args as ClapArgs;
+use std::collections::BTreeSet;
 
 /// The arguments of `rollout history`.
 #[derive(Debug, ClapArgs)]
@@ -107,6 +111,7 @@ pub(super) async fn show(context: &CommandContext, args: HistoryArgs) -> Result<
 /// Gives each object the template of an earlier revision.
 pub(super) async fn undo(context: &CommandContext, args: UndoArgs) -> Result<()> {
     let client = context.client()?;
+    let mut is_complete = true;
     for key in args.chosen.keys(context, &client, "undo").await? {
         let name = reference(key.kind, &key.name);
         let present = client.get(&key).await?;
@@ -126,8 +131,43 @@ pub(super) async fn undo(context: &CommandContext, args: UndoArgs) -> Result<()>
             None => format!("{name} has the pod template of revision {number} already"),
         };
         print_line(&told)?;
+        for image in replaced_images(&client, wanted).await {
+            context.terminal.error(&format!(
+                "{name} does not get its earlier {image} back, because another archive was loaded under that name after revision {number}. \
+                 Load the earlier archive again, and run `bosun rollout restart {name}`. Give each build its own tag to avoid that"
+            ));
+            is_complete = false;
+        }
     }
-    Ok(())
+    if is_complete {
+        Ok(())
+    } else {
+        Err(AlreadyReported.into())
+    }
+}
+
+/// The loaded images of a revision that have another content now.
+async fn replaced_images<'a>(client: &Client, revision: &'a Revision) -> BTreeSet<&'a str> {
+    let mut replaced = BTreeSet::new();
+    for image in revision.template.spec.iter().flat_map(|spec| pod::images(spec)) {
+        // Most images are not loaded, and a role may hide those that are.
+        let loaded = client
+            .get(&loaded_key(&revision.metadata.namespace, image))
+            .await
+            .ok();
+        let time = loaded.and_then(|loaded| {
+            loaded
+                .metadata()
+                .annotations
+                .get(REPLACED_AT)?
+                .parse::<Time>()
+                .ok()
+        });
+        if time > revision.metadata.creation_timestamp {
+            replaced.insert(image);
+        }
+    }
+    replaced
 }
 
 /// The revisions of an object that are kept, oldest first.

@@ -1,6 +1,9 @@
 #!/bin/sh
 # Installs or upgrades Bosun from the files of a release: the .deb on Debian and Ubuntu, and the tarball elsewhere.
 #     curl -fsSL ADDRESS/install.sh | sudo sh
+# With arguments, it then runs `bosun cluster` with them, and with its own standard input:
+#     curl -fsSL ADDRESS/install.sh | sudo sh -s init
+#     sudo sh install.sh join --control-plane ADDRESS <keyring
 # Environment: BOSUN_DOWNLOAD_URL=ADDRESS downloads from a mirror. Set it after `sudo`, which drops other variables.
 
 # The shell reads up to the closing brace before it runs anything, so a truncated download does nothing.
@@ -63,6 +66,10 @@ url=${url%/}
 [ -n "$url" ] || fail 'this copy has no address of a release. Set BOSUN_DOWNLOAD_URL.'
 has curl || has wget || fail 'cannot download without curl or wget. Install one of them.'
 
+case "$*" in *bosun-node-*) fail 'other users can see arguments, so pass the invitation on standard input.' ;; esac
+# apt must not read the keyring or the invitation.
+exec 3<&0 </dev/null
+start=$PWD
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 trap 'exit 1' HUP INT TERM
@@ -98,7 +105,12 @@ if has bosun; then program=bosun; fi
 if [ -n "$running" ]; then
     echo "$restart"
     echo "Before you upgrade the next machine, check that all servers vote: sudo $program servers"
-else
+elif [ $# -eq 0 ]; then
     echo "Next, on the first machine of a new cluster: sudo $program cluster init"
 fi
+if [ $# -gt 0 ]; then
+    cd "$start"
+    "$program" cluster "$@" <&3 3<&-
+fi
+exit
 }

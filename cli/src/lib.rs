@@ -16,6 +16,7 @@ use crate::command_line::Verb;
 use anyhow::{Context as _, Result};
 use bosun_commands::command_context::CommandContext;
 use bosun_commands::environment::Environment;
+use bosun_commands::login_servers::learning_servers;
 use bosun_commands::output::terminal::Terminal;
 use bosun_commands::{failure, verbs};
 use bosun_host::Host;
@@ -65,9 +66,10 @@ fn run(mut context: CommandContext, verb: Verb) -> Result<()> {
         .build()
         .context("cannot start the threads of this program")?;
     runtime.block_on(async {
-        context.choose_cluster(verb.cluster_use()).await?;
+        let cluster_use = verb.cluster_use();
+        context.choose_cluster(cluster_use).await?;
         // The future has room for that of each verb.
-        match Box::pin(carry_out(&context, verb)).await {
+        match learning_servers(&context, cluster_use, Box::pin(carry_out(&context, verb))).await {
             Ok(()) => Ok(()),
             Err(error) => Err(context.explain(error).await),
         }
@@ -86,6 +88,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Patch(args) => verbs::patch::run(context, args).await,
         Verb::Label(args) => verbs::label::run_label(context, args).await,
         Verb::Annotate(args) => verbs::label::run_annotate(context, args).await,
+        Verb::Status(args) => verbs::status::run(context, args).await,
         Verb::Get(args) => verbs::get::run(context, args).await,
         Verb::Describe(args) => verbs::describe::run(context, args).await,
         Verb::Logs(args) => verbs::logs::run(context, args).await,

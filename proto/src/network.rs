@@ -43,6 +43,8 @@ pub const POD_ADDRESSES: &str = "bosun.dev/pod-addresses";
 pub const NETWORK_CONDITION: &str = "PodNetwork";
 /// The condition of a Node with the result of its latest probes. The reason is the value of [`CHECK_ANNOTATION`].
 pub const CHECK_CONDITION: &str = "PeersReachable";
+/// The condition that a Node has while no other node answers its regular probes through the tunnel.
+pub const TUNNEL_CONDITION: &str = "bosun.dev/TunnelBlocked";
 
 /// The numbers of the IP protocols that ports can have, with their names in the API.
 pub const PROTOCOLS: [(u32, &str); 3] = [(TCP, "TCP"), (UDP, "UDP"), (132, "SCTP")];

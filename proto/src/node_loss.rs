@@ -34,6 +34,8 @@ pub const CANNOT_PAUSE: &str = "bosun.dev/cannot-pause";
 pub const DATA_DIRECTORY_ANNOTATION: &str = "bosun.dev/data-directory";
 /// The annotation of a Node with a watchdog: within how many seconds after the end of its lease the node has released its volumes, or is reset.
 pub const WATCHDOG_ANNOTATION: &str = "bosun.dev/watchdog-seconds";
+/// The annotation of a Node whose supervisor is from before an upgrade of its agent. The value is the supervisor's version.
+pub const OUTDATED_SUPERVISOR_ANNOTATION: &str = "bosun.dev/outdated-supervisor";
 /// The taint by which an operator says that the machine of a node is off. Source: Kubernetes.
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The value of an [`OUT_OF_SERVICE`] taint that the servers remove when the node is back.

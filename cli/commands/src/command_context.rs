@@ -188,7 +188,7 @@ impl CommandContext {
 
     /// Names the user's logins if a server has refused a command that used none of them. On this machine, that server may belong to
     /// somebody else.
-    fn name_logins(&self, error: anyhow::Error) -> anyhow::Error {
+    pub(crate) fn name_logins(&self, error: anyhow::Error) -> anyhow::Error {
         // Refusals that concern an object name it.
         let is_refused = matches!(
             error.downcast_ref(),

@@ -83,6 +83,22 @@ impl Contexts {
         Ok(())
     }
 
+    /// Replaces the addresses of all servers in the cluster of a login.
+    pub(crate) fn set_addresses(&mut self, name: &str, addresses: &[String]) {
+        let cluster = self
+            .item("contexts", name)
+            .map(|context| context["context"]["cluster"].clone());
+        let clusters = self.file["clusters"].as_array_mut().into_iter().flatten();
+        let own = clusters.filter(|item| Some(&item["name"]) == cluster.as_ref());
+        let extensions = own.filter_map(|item| item.pointer_mut("/cluster/extensions")?.as_array_mut());
+        for extension in extensions
+            .flatten()
+            .filter(|extension| extension["name"] == SERVERS)
+        {
+            extension["extension"] = json!({"addresses": addresses});
+        }
+    }
+
     /// The address of the cluster of a context that other programs use.
     pub(crate) fn server_of(&self, name: &str) -> Option<&str> {
         let cluster = self.item("contexts", name)?["context"]["cluster"].as_str()?;

@@ -3,6 +3,8 @@
 use crate::options::ParsedInvitation;
 use std::path::PathBuf;
 
+/// The variable by which `bosun cluster` records that a server belongs to a cluster, and so never forms another one.
+pub const MEMBER_OF: &str = "BOSUN_MEMBER_OF";
 /// The variables that name a proxy for HTTP clients.
 const PROXY_VARIABLES: [&str; 6] = [
     "ALL_PROXY",
@@ -37,6 +39,8 @@ pub struct Environment {
     pub docker_config: Option<PathBuf>,
     /// BOSUN_INVITATION: lets a person or an agent into a cluster.
     pub invitation: Option<ParsedInvitation>,
+    /// Whether [`MEMBER_OF`] is set.
+    pub is_member: bool,
     /// KUBE_EDITOR, VISUAL or EDITOR: the command that edits a file.
     pub editor: Option<String>,
     /// HOME.
@@ -104,6 +108,7 @@ impl Environment {
                 .or_else(|| in_home(".docker"))
                 .or_else(|| Some(home_of_user?.join(".docker")))
                 .map(|path| path.join("config.json")),
+            is_member: filled(MEMBER_OF).is_some(),
             invitation: filled("BOSUN_INVITATION").map(|text| text.parse()),
             editor: ["KUBE_EDITOR", "VISUAL", "EDITOR"].into_iter().find_map(filled),
             home,

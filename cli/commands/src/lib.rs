@@ -10,6 +10,7 @@ pub mod duration;
 pub mod environment;
 pub mod failure;
 pub mod host_names;
+pub mod login_servers;
 pub mod manifest;
 pub mod options;
 pub mod output;

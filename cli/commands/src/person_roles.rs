@@ -111,7 +111,7 @@ pub(crate) async fn checked(
     Ok(wanted)
 }
 
-/// Warns if pods are plain processes on the machine of a server. Somebody who may run pods there can read the files of
+/// Warns if pods run without an engine on the machine of a server. Somebody who may run pods there can read the files of
 /// the server, and with its keys control the cluster.
 async fn warn_of_processes(context: &CommandContext, client: &Client, person: &str) -> Result<()> {
     let servers = client.servers().await?.servers;
@@ -127,7 +127,7 @@ async fn warn_of_processes(context: &CommandContext, client: &Client, person: &s
     let mut nodes = nodes.iter().filter(|node| node::runs_processes(node));
     if let Some(node) = nodes.find(|node| is_beside_server(node)) {
         context.terminal.warning(&format!(
-            "{person} can take over the cluster: on node {}, pods are plain processes beside a server, and can read its files. To prevent \
+            "{person} can take over the cluster: node {} shares its machine with a server, and its pods can read that server's files. To prevent \
              that, label each namespace with pod-security.kubernetes.io/enforce=baseline, or keep nodes and servers on different machines",
             node.metadata().name
         ));

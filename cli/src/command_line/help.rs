@@ -9,7 +9,7 @@ const TASKS: &[(&str, &[&str])] = &[
     (
         "See what runs and what happened",
         &[
-            "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
+            "status", "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
         ],
     ),
     (

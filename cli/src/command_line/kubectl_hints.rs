@@ -69,10 +69,6 @@ const VERBS: &[(&str, &str)] = &[
         "`bosun run FILE` runs manifests, `bosun up` a cluster, and `bosun resume` what was suspended",
     ),
     (
-        "status",
-        "`bosun get all` shows what there is, and `bosun servers` the servers",
-    ),
-    (
         "taint",
         "`bosun cordon` keeps new pods away from a node; `bosun edit node/NAME` changes its spec.taints",
     ),

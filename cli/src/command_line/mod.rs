@@ -71,6 +71,8 @@ pub(crate) enum Verb {
     Label(verbs::label::Args),
     /// Set or remove annotations
     Annotate(verbs::label::Args),
+    /// Say whether everything is all right
+    Status(verbs::status::Args),
     /// Show objects
     Get(verbs::get::Args),
     /// Show one object in detail, with its events
@@ -125,7 +127,7 @@ pub(crate) enum Verb {
     Wait(verbs::wait::Args),
     /// Open the web page, or make a link to it for a phone
     Ui(verbs::ui::Args),
-    /// Set up this machine for a cluster, under systemd
+    /// Join or leave a cluster, under systemd
     Cluster(daemons::cluster::Args),
     /// Run a server of the control plane
     Server(daemons::server::Args),
@@ -207,6 +209,7 @@ impl Verb {
             #[cfg(feature = "daemons")]
             Self::Backup(args) if args.needs_server() => ClusterUse::Read,
             Self::Servers(_)
+            | Self::Status(_)
             | Self::Get(_)
             | Self::Describe(_)
             | Self::Events(_)

@@ -22,6 +22,7 @@ mod cron_jobs;
 mod crontab;
 mod crowded_node;
 mod custom_objects;
+mod daily_backups;
 mod deployments;
 mod devices;
 mod durability;

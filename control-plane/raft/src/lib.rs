@@ -53,7 +53,7 @@ pub use network::log_check::LogFault;
 pub use network::service::RaftService;
 pub use node::{RaftNode, RaftStatus};
 pub use settings::{RaftSettings, StorageLimits};
-pub use storage::backup_file::BackupWriter;
+pub use storage::backup_file::{BackupWriter, SealedBackup};
 pub use storage::backup_file::{StoredState, has_wrong_key, open_backup};
 pub use storage::damage::{damage, is_damage};
 #[cfg(feature = "testing")]

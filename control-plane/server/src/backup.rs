@@ -17,8 +17,10 @@ pub struct Backup {
     pub time: Time,
     /// The last entry of the log that the state may have.
     pub(crate) applied_index: u64,
+    /// The names of the servers that voted. Empty up to 0.5.0.
+    pub servers: Vec<String>,
     /// `None` if the cluster had no keyring.
-    pub(crate) keyring: Option<Keyring>,
+    pub keyring: Option<Keyring>,
     /// At versions that the lost cluster has not given out.
     pub(crate) state: Snapshot,
 }
@@ -52,6 +54,7 @@ impl Backup {
         Ok(Self {
             time: head.time.unwrap_or_default(),
             applied_index: head.applied_index,
+            servers: head.servers,
             keyring,
             state,
         })

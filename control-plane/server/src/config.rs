@@ -40,6 +40,10 @@ pub struct Config {
     pub keys: Keys,
     /// The backup with which the server forms a cluster of its own when it first starts. Ignored from then on.
     pub restore: Option<RestoreFrom>,
+    /// Whether the server may form a new cluster if its data directory is empty. Otherwise it only joins.
+    pub may_found: bool,
+    /// Opens the destination of daily backups. Without it, their uploads fail.
+    pub open_store: Option<OpenStore>,
     /// Also answer other machines in plain text, which everybody on the way can read and change.
     pub insecure_plaintext: bool,
     /// Which users of this machine may use the cluster.
@@ -60,6 +64,9 @@ pub struct Config {
     pub ranges: RangeSettings,
 }
 
+/// Opens the object store at a URL, with variables of AWS.
+pub type OpenStore = fn(&str, &[(String, String)]) -> Result<Archive, String>;
+
 impl Config {
     /// The default configuration of a single server on loopback.
     pub fn new(data_directory: impl Into<PathBuf>, listen: SocketAddr) -> Self {
@@ -74,6 +81,8 @@ impl Config {
             allowed_origins: Vec::new(),
             keys: Keys::None,
             restore: None,
+            may_found: true,
+            open_store: None,
             insecure_plaintext: false,
             local_users: LocalUsers::Owner,
             storage: StorageLimits::default(),
@@ -176,6 +185,8 @@ pub struct RestoreFrom {
     pub backup: PathBuf,
     /// The file of its key.
     pub key: PathBuf,
+    /// Makes the cluster a rehearsal, whose pods start only in these namespaces.
+    pub rehearsal: Option<Vec<String>>,
 }
 
 /// Who is answered without a credential.

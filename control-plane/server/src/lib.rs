@@ -41,8 +41,9 @@ mod ui;
 
 pub use backup::Backup;
 pub use bosun_raft::{BackupWriter, StorageLimits};
-pub use cluster::identity::stored_cluster_id;
-pub use config::{Config, Keys, LocalUsers, RestoreFrom, ServerError};
+pub use cluster::identity::StoredServer;
+pub use cluster::restore::{RETIRED_PREFIX, is_server_data, restore_directory};
+pub use config::{Config, Keys, LocalUsers, OpenStore, RestoreFrom, ServerError};
 pub use nodes::heartbeats::{self, NodeTimeouts, TimeoutSettings};
 pub use notifications::{WebhookCall, WebhookClient, WebhookError};
 pub use record_files::Retention;

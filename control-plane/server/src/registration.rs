@@ -102,6 +102,28 @@ impl Registration {
         .await
     }
 
+    /// Gives the node this key instead of its own, if `is_due` says so. Otherwise it only checks the invitation. Returns what `is_due` has said.
+    pub(crate) async fn replace_node(
+        &self,
+        key: KeyDigest,
+        proof: &InvitationProof,
+        node: &str,
+        is_due: impl Fn() -> bool,
+    ) -> Result<bool, Status> {
+        let (key, secret_hash) = (key.to_string(), hash_of(proof)?);
+        let registration = registration(&key, &secret_hash, proof);
+        let _check = self.begin_check().await?;
+        self.write(|snapshot, stamp| {
+            let writes = access::replace_node(snapshot, registration, node, stamp).map_err(refused)?;
+            Ok(if is_due() {
+                (writes, true)
+            } else {
+                (Vec::new(), false)
+            })
+        })
+        .await
+    }
+
     /// Registers the key of a person, and returns the name of their User.
     pub(crate) async fn admit_user(&self, key: KeyDigest, proof: &InvitationProof) -> Result<String, Status> {
         let (key, secret_hash) = (key.to_string(), hash_of(proof)?);
@@ -132,7 +154,7 @@ impl Registration {
     }
 
     /// Writes what `decide` returns, and decides again if the state has changed meanwhile.
-    async fn write<T>(
+    pub(crate) async fn write<T>(
         &self,
         decide: impl Fn(&Snapshot, &mut Stamp<'_>) -> Result<(Vec<Write>, T), Status>,
     ) -> Result<T, Status> {

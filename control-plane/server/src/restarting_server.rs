@@ -81,6 +81,8 @@ impl RestartingServer {
             match Server::start(self.config.clone(), self.host.clone()).await {
                 Ok(server) => {
                     self.config.listen = server.address();
+                    // Its data directory may vanish while it runs.
+                    self.config.may_found = false;
                     self.running = Some(server);
                     return Ok(self.config.listen);
                 }

@@ -17,7 +17,6 @@ use bosun_proto::api::job_records_server::JobRecordsServer;
 use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
 use bosun_proto::api::tails_server::TailsServer;
-use bosun_proto::node::machine_setup_server::MachineSetupServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
 use bosun_proto::node::node_images_server::NodeImagesServer;
 use bosun_proto::node::relayed_heartbeats_server::RelayedHeartbeatsServer;
@@ -43,7 +42,6 @@ use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
 use crate::caller::deliver;
 use crate::cluster::data_keys::ServerDataKeys;
-use crate::cluster::machine_setup::MachineSetupService;
 use crate::cluster::membership_loop::{MembershipLoop, ServerStop};
 use crate::cluster::service::ClusterService;
 use crate::cluster::start_raft::start_as_member;
@@ -60,7 +58,8 @@ use crate::reviews::Transport;
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
 use services::{
-    cluster, health_service, invitations, metrics, node_agents, retained_logs, traces, with_forwarding,
+    cluster, daily_backups, health_service, invitations, machine_setup, metrics, node_agents, retained_logs,
+    traces, with_forwarding,
 };
 
 /// The largest message accepted on any service, in bytes.
@@ -392,6 +391,7 @@ async fn routes(
         host: host.clone(),
         end,
     };
+    daily_backups(&cluster, config, &rest);
     let warnings = HealthWarnings::new(rest.metrics.server());
     warnings.watch_disk(&rest.objects_service, &rest.end);
     warnings.watch_health(&rest.objects_service, &rest.end);
@@ -404,11 +404,11 @@ async fn routes(
     routes
         .add_service(objects)
         .add_service(sized!(JobsServer::new(JobsService(api.clone()))))
+        .add_service(machine_setup(&cluster, sessions))
         .add_service(ClusterServer::from_arc(cluster))
         .add_service(ImagesServer::new(ImagesService(api.clone())))
         .add_service(NodeImagesServer::new(ImageTransfers::new(&agents)))
         .add_service(sized!(NodeAgentsServer::new(agents)))
-        .add_service(MachineSetupServer::new(MachineSetupService::new(replica, host)))
         .add_service(sized!(RelayedHeartbeatsServer::from_arc(heartbeats)))
         .add_service(sized!(RelayedRequestsServer::new(requests)))
         .add_service(TailsServer::from_arc(Arc::clone(&runs)))

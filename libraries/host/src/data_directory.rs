@@ -53,10 +53,15 @@ impl DataDirectory {
 
     /// Whether there is nothing in it but its lock, as on a new disk.
     pub fn is_empty(&self, disk: &dyn Disk) -> io::Result<bool> {
+        self.has_none(disk, |_| true)
+    }
+
+    /// The same, apart from the entries that are no data by `is_data`.
+    pub fn has_none(&self, disk: &dyn Disk, is_data: fn(&str) -> bool) -> io::Result<bool> {
         let names = disk.list(&self.path)?;
         Ok(names
             .iter()
-            .all(|name| name == LOCK_NAME || name == FILE_SYSTEM_NAME))
+            .all(|name| name == LOCK_NAME || name == FILE_SYSTEM_NAME || !is_data(name)))
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bosun_host::Disk;
-use ring::hkdf::{HKDF_SHA256, Prk};
+use ring::hkdf::{HKDF_SHA256, Prk, Salt};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use crate::{DataKey, IdentityError};
@@ -19,6 +19,7 @@ const HEAD: &str = "bosun-backup-key-1";
 const PURPOSE: &[u8] = b"bosun backup";
 
 /// Encrypts the backups of a cluster. Its Debug form does not show the secret.
+#[derive(Clone)]
 pub struct BackupKey([u8; KEY_BYTES]);
 
 impl BackupKey {
@@ -28,6 +29,21 @@ impl BackupKey {
         let filled = SystemRandom::new().fill(&mut secret);
         filled.map_err(|_| IdentityError::NoRandomness)?;
         Ok(Self(secret))
+    }
+
+    /// The key that follows from a secret.
+    pub(crate) fn derived_from(secret: &[u8]) -> Self {
+        Self(expand(
+            &Salt::new(HKDF_SHA256, PURPOSE).extract(secret),
+            &[b"daily"],
+        ))
+    }
+
+    /// A text that tells this key from others, and reveals nothing about it.
+    pub fn id(&self) -> String {
+        let hash = expand(&Prk::new_less_safe(HKDF_SHA256, &self.0), &[b"id"]);
+        let first = hash.first_chunk().expect("a hash has more than eight bytes");
+        format!("{:016x}", u64::from_be_bytes(*first))
     }
 
     /// Reads the key at `path`; `None` if there is no such file.
@@ -47,25 +63,24 @@ impl BackupKey {
 
     /// Writes the key to `path`, for the owner of the file only.
     pub fn write(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
-        let content = format!("{HEAD} {}\n", STANDARD.encode(self.0));
-        disk.write_secret(path, content.as_bytes())
+        disk.write_secret(path, format!("{}\n", self.reveal()).as_bytes())
             .map_err(|error| named(path, error.kind(), &error))
     }
 
     /// The data key for the backup with this number. Each backup has a key of its own, so nobody can put parts of one into
     /// another.
     pub fn data_key(&self, number: u64) -> DataKey {
-        let mut secret = [0; KEY_BYTES];
         let own = Prk::new_less_safe(HKDF_SHA256, &self.0);
-        let number_bytes = number.to_le_bytes();
-        let information: [&[u8]; 2] = [PURPOSE, &number_bytes];
-        own.expand(&information, HKDF_SHA256)
-            .and_then(|derived| derived.fill(&mut secret))
-            .expect("the hash has as many bytes as a key");
-        DataKey::new(number, secret)
+        DataKey::new(number, expand(&own, &[PURPOSE, &number.to_le_bytes()]))
     }
 
-    fn decode(text: &str) -> Option<Self> {
+    /// The key as its file has it.
+    pub fn reveal(&self) -> String {
+        format!("{HEAD} {}", STANDARD.encode(self.0))
+    }
+
+    /// Reads what [`Self::reveal`] returns.
+    pub fn decode(text: &str) -> Option<Self> {
         let secret = text.strip_prefix(HEAD)?.trim();
         let secret = STANDARD.decode(secret).ok()?;
         secret.try_into().ok().map(Self)
@@ -76,6 +91,14 @@ impl fmt::Debug for BackupKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("BackupKey")
     }
+}
+
+fn expand(key: &Prk, information: &[&[u8]]) -> [u8; KEY_BYTES] {
+    let mut secret = [0; KEY_BYTES];
+    key.expand(information, HKDF_SHA256)
+        .and_then(|derived| derived.fill(&mut secret))
+        .expect("the hash has as many bytes as a key");
+    secret
 }
 
 fn named(path: &Path, kind: io::ErrorKind, reason: &dyn fmt::Display) -> io::Error {

@@ -8,7 +8,7 @@ use bosun_host::{Disk, OpenMode};
 use serde::{Deserialize, Serialize};
 
 use crate::data_keys::StoredDataKey;
-use crate::{Authority, DataKeys, IdentityError, TokenKey};
+use crate::{Authority, BackupKey, DataKeys, IdentityError, TokenKey};
 
 /// The newest format of the file that this version can read. Fields that older versions may ignore do not need a new one.
 const VERSION: u32 = 1;
@@ -27,6 +27,8 @@ pub struct Keyring {
     pub invitations: Vec<EarlyInvitation>,
     /// Signs tokens while the cluster has a server of 0.4, and verifies those tokens afterwards.
     pub token_key: TokenKey,
+    /// A key for daily backups that a person has chosen instead of [`Keyring::default_backup_key`].
+    pub adopted_backup_key: Option<BackupKey>,
 }
 
 /// An invitation for nodes that was made before the cluster had a server.
@@ -53,6 +55,8 @@ struct Stored {
     invitations: Vec<EarlyInvitation>,
     /// In base64.
     token_key: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    backup_key: Option<String>,
 }
 
 impl Keyring {
@@ -63,7 +67,23 @@ impl Keyring {
             data_keys: DataKeys::generate()?,
             invitations: Vec::new(),
             token_key: TokenKey::generate()?,
+            adopted_backup_key: None,
         })
+    }
+
+    /// The key for daily backups that all servers have from their start. It follows from the authority, which no rotation changes.
+    pub fn default_backup_key(&self) -> BackupKey {
+        BackupKey::derived_from(self.authority.private_key().secret_der())
+    }
+
+    /// The key for daily backups with this id, if the keyring has it.
+    pub fn backup_key(&self, id: &str) -> Option<BackupKey> {
+        let mut keys = self
+            .adopted_backup_key
+            .iter()
+            .cloned()
+            .chain([self.default_backup_key()]);
+        keys.find(|key| key.id() == id)
     }
 
     /// Reads the keyring at `path`; `None` if there is no such file.
@@ -121,6 +141,7 @@ impl Keyring {
             data_keys,
             invitations: stored.invitations,
             token_key,
+            adopted_backup_key: stored.backup_key.as_deref().and_then(BackupKey::decode),
         })
     }
 
@@ -136,6 +157,7 @@ impl Keyring {
             data_keys: self.data_keys.to_stored(),
             invitations: self.invitations.clone(),
             token_key: self.token_key.to_text(),
+            backup_key: self.adopted_backup_key.as_ref().map(BackupKey::reveal),
         };
         let mut content = serde_json::to_vec_pretty(&stored).map_err(|error| failed(error.to_string()))?;
         content.push(b'\n');

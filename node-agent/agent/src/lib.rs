@@ -35,4 +35,5 @@ pub use config::{Config, NetworkMode, PODS_DEFAULT};
 pub use devices::{Devices, ResourceOption};
 pub use dns_name::is_dns_subdomain;
 pub use error::AgentError;
+pub use session::saved_servers::last_known_servers;
 pub use shutdown::{Shutdown, ShutdownMode};

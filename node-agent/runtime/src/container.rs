@@ -231,6 +231,8 @@ impl RunState {
 pub struct Recovery {
     /// The name and version of the runtime as the Node object shows them, such as `process://0.4.0`.
     pub version: String,
+    /// The version of the supervisor, if that is from before an upgrade of the agent.
+    pub outdated_supervisor: Option<String>,
     /// Whether containers need an image, and [`super::Runtime::prepare`] before they start.
     pub has_images: bool,
     /// Set if containers may have an image although they need none. Those with one need [`super::Runtime::prepare`].

@@ -20,6 +20,9 @@ pub struct BackupHead {
     /// The file keyring of that server; empty if it has none.
     #[prost(bytes = "bytes", tag = "5")]
     pub keyring: ::prost::bytes::Bytes,
+    /// The names of the servers that vote. Empty up to 0.5.0.
+    #[prost(string, repeated, tag = "6")]
+    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for BackupHead {
     const NAME: &'static str = "BackupHead";

@@ -3490,6 +3490,9 @@ pub struct CheckNodeRequest {
     /// Ignored if the key of this connection is known already.
     #[prost(message, optional, tag = "2")]
     pub proof: ::core::option::Option<super::super::api::v1::InvitationProof>,
+    /// The key shall replace that of the node.
+    #[prost(bool, tag = "3")]
+    pub replace: bool,
 }
 impl ::prost::Name for CheckNodeRequest {
     const NAME: &'static str = "CheckNodeRequest";
@@ -3534,6 +3537,128 @@ impl ::prost::Name for CheckNodeResponse {
         "/bosun.node.v1.CheckNodeResponse".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeNodeRequest {
+    #[prost(string, tag = "1")]
+    pub node_name: ::prost::alloc::string::String,
+    #[prost(enumeration = "change_node_request::Change", tag = "2")]
+    pub change: i32,
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// For CHANGE_REPLACE: an invitation to replace this node.
+    #[prost(message, optional, tag = "4")]
+    pub proof: ::core::option::Option<super::super::api::v1::InvitationProof>,
+    /// For CHANGE_DRAIN, as in `bosun drain`.
+    #[prost(bool, tag = "5")]
+    pub force: bool,
+    #[prost(bool, tag = "6")]
+    pub delete_emptydir_data: bool,
+}
+/// Nested message and enum types in `ChangeNodeRequest`.
+pub mod change_node_request {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Change {
+        Unspecified = 0,
+        /// Cordons the node, and evicts its pods. Refused if that would lose data or pods.
+        Drain = 1,
+        /// Deletes the Node. The caller has stopped its agent and its containers.
+        Remove = 2,
+        /// Declares the node off once it is lost, and gives it the key of this connection instead of its own.
+        Replace = 3,
+    }
+    impl Change {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "CHANGE_UNSPECIFIED",
+                Self::Drain => "CHANGE_DRAIN",
+                Self::Remove => "CHANGE_REMOVE",
+                Self::Replace => "CHANGE_REPLACE",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "CHANGE_UNSPECIFIED" => Some(Self::Unspecified),
+                "CHANGE_DRAIN" => Some(Self::Drain),
+                "CHANGE_REMOVE" => Some(Self::Remove),
+                "CHANGE_REPLACE" => Some(Self::Replace),
+                _ => None,
+            }
+        }
+    }
+}
+impl ::prost::Name for ChangeNodeRequest {
+    const NAME: &'static str = "ChangeNodeRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ChangeNodeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ChangeNodeRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeNodeResponse {
+    /// Why the change is not complete, for people. Empty if it is.
+    #[prost(string, tag = "1")]
+    pub awaited: ::prost::alloc::string::String,
+    /// For CHANGE_REPLACE: how to restore each claim whose data was on the old machine.
+    #[prost(string, repeated, tag = "2")]
+    pub restore_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ChangeNodeResponse {
+    const NAME: &'static str = "ChangeNodeResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ChangeNodeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ChangeNodeResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdoptBackupKeyRequest {
+    /// As in the key's file.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+}
+impl ::prost::Name for AdoptBackupKeyRequest {
+    const NAME: &'static str = "AdoptBackupKeyRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.AdoptBackupKeyRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.AdoptBackupKeyRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdoptBackupKeyResponse {}
+impl ::prost::Name for AdoptBackupKeyResponse {
+    const NAME: &'static str = "AdoptBackupKeyResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.AdoptBackupKeyResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.AdoptBackupKeyResponse".into()
+    }
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod machine_setup_client {
@@ -3546,7 +3671,7 @@ pub mod machine_setup_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// What `bosun cluster` asks while it sets a machine up. The leader answers.
+    /// What `bosun cluster` asks while it sets a machine up, or takes it out.
     #[derive(Debug, Clone)]
     pub struct MachineSetupClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3627,7 +3752,7 @@ pub mod machine_setup_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Changes nothing. A caller with a new key is refused as NodeAgents/Join would refuse it. An agent may ask only about its own node.
+        /// The leader answers, and changes nothing. A caller with a new key is refused as NodeAgents/Join would refuse it. An agent may ask only about its own node.
         pub async fn check_node(
             &mut self,
             request: impl tonic::IntoRequest<super::CheckNodeRequest>,
@@ -3652,6 +3777,57 @@ pub mod machine_setup_client {
                 .insert(GrpcMethod::new("bosun.node.v1.MachineSetup", "CheckNode"));
             self.inner.unary(req, path, codec).await
         }
+        /// The leader takes the steps that are possible now. The caller repeats the call until nothing is awaited. An agent may change only its
+        /// own node.
+        pub async fn change_node(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeNodeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.MachineSetup/ChangeNode",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.node.v1.MachineSetup", "ChangeNode"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Puts a key for daily backups into the keyring of the server that answers. Only for callers who may make a backup.
+        pub async fn adopt_backup_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AdoptBackupKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdoptBackupKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.MachineSetup/AdoptBackupKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.node.v1.MachineSetup", "AdoptBackupKey"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3668,7 +3844,7 @@ pub mod machine_setup_server {
     /// Generated trait containing gRPC methods that should be implemented for use with MachineSetupServer.
     #[async_trait]
     pub trait MachineSetup: std::marker::Send + std::marker::Sync + 'static {
-        /// Changes nothing. A caller with a new key is refused as NodeAgents/Join would refuse it. An agent may ask only about its own node.
+        /// The leader answers, and changes nothing. A caller with a new key is refused as NodeAgents/Join would refuse it. An agent may ask only about its own node.
         async fn check_node(
             &self,
             request: tonic::Request<super::CheckNodeRequest>,
@@ -3676,8 +3852,25 @@ pub mod machine_setup_server {
             tonic::Response<super::CheckNodeResponse>,
             tonic::Status,
         >;
+        /// The leader takes the steps that are possible now. The caller repeats the call until nothing is awaited. An agent may change only its
+        /// own node.
+        async fn change_node(
+            &self,
+            request: tonic::Request<super::ChangeNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeNodeResponse>,
+            tonic::Status,
+        >;
+        /// Puts a key for daily backups into the keyring of the server that answers. Only for callers who may make a backup.
+        async fn adopt_backup_key(
+            &self,
+            request: tonic::Request<super::AdoptBackupKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AdoptBackupKeyResponse>,
+            tonic::Status,
+        >;
     }
-    /// What `bosun cluster` asks while it sets a machine up. The leader answers.
+    /// What `bosun cluster` asks while it sets a machine up, or takes it out.
     #[derive(Debug)]
     pub struct MachineSetupServer<T> {
         inner: Arc<T>,
@@ -3784,6 +3977,96 @@ pub mod machine_setup_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CheckNodeSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bosun.node.v1.MachineSetup/ChangeNode" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeNodeSvc<T: MachineSetup>(pub Arc<T>);
+                    impl<
+                        T: MachineSetup,
+                    > tonic::server::UnaryService<super::ChangeNodeRequest>
+                    for ChangeNodeSvc<T> {
+                        type Response = super::ChangeNodeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MachineSetup>::change_node(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeNodeSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bosun.node.v1.MachineSetup/AdoptBackupKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct AdoptBackupKeySvc<T: MachineSetup>(pub Arc<T>);
+                    impl<
+                        T: MachineSetup,
+                    > tonic::server::UnaryService<super::AdoptBackupKeyRequest>
+                    for AdoptBackupKeySvc<T> {
+                        type Response = super::AdoptBackupKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdoptBackupKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as MachineSetup>::adopt_backup_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AdoptBackupKeySvc(inner);
                         let codec = crate::codec::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

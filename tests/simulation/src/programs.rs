@@ -79,6 +79,7 @@ pub(crate) async fn serve(
         RestoreFrom {
             backup: BACKUP.into(),
             key: BACKUP_KEY.into(),
+            rehearsal: None,
         }
     });
     let listen = SocketAddr::new(turmoil::lookup(&*machine.name), PORT);

@@ -36,6 +36,7 @@ const CORE: Layers = &[
     &["cel"],
     &["kinds"],
     &["state"],
+    &["daily_backups", "rehearsal"],
     &["job_dependencies", "plan", "refusal", "volumes"],
     &["metrics", "scale"],
     &[
@@ -191,7 +192,7 @@ const COMMANDS: Layers = &[
     &["target"],
     &["manifest"],
     &["command_context"],
-    &["person_roles", "pod_stream"],
+    &["login_servers", "person_roles", "pod_stream"],
     &["verbs"],
 ];
 

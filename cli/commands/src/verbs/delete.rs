@@ -2,14 +2,14 @@
 
 use super::slow_deletion::{explain, explained};
 use crate::command_context::CommandContext;
-use crate::failure::{AlreadyReported, UsageError, render_api};
+use crate::failure::{AlreadyReported, UsageError, render, render_api};
 use crate::manifest::{self, Purpose, RejectedDocument};
 use crate::options::Selection;
 use crate::output::names::{kind_and_name, reference};
 use crate::output::terminal::print_line;
 use crate::target::{self, Target};
 use anyhow::{Result, bail};
-use bosun_client::{Client, DeletedItem, Query, Step};
+use bosun_client::{ApiError, Client, DeletedItem, Query, Step};
 use bosun_proto::{Key, meta_v1};
 use clap::{Args as ClapArgs, ValueEnum};
 use std::path::PathBuf;
@@ -157,6 +157,13 @@ async fn delete_named(
                     context.terminal.error(&render_api(&error));
                     done.failed = true;
                 }
+            }
+            // A refusal of the caller would repeat for each object.
+            Err(error @ ApiError::Refused(_)) if error.reason() != Some("Unauthorized") => {
+                context
+                    .terminal
+                    .error(&render(&context.name_logins(error.into())));
+                done.failed = true;
             }
             Err(error) => return Err(error.into()),
         }

@@ -7,7 +7,8 @@ use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client, Deleted, Query};
-use bosun_proto::core_v1::{Pod, Volume};
+use bosun_core::admission::node_leave::{DrainDecision, DrainOptions};
+use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Resource, meta_v1};
 use clap::Args as ClapArgs;
 use futures::future::try_join_all;
@@ -44,17 +45,6 @@ pub struct Args {
     /// How long to wait; 0 waits for ever
     #[arg(long, value_name = "SPAN", default_value = "0", value_parser = crate::duration::parse)]
     timeout: Duration,
-}
-
-/// What is to be done with one pod.
-#[derive(Debug, PartialEq, Eq)]
-enum DrainDecision {
-    /// It is deleted; with a warning, if something is lost by it.
-    Evicted(Option<&'static str>),
-    /// It stays, and why that may be said.
-    Left(&'static str),
-    /// It must not be deleted without leave; why, and which option gives it.
-    Kept(&'static str, &'static str),
 }
 
 /// Drains the nodes, one after the other.
@@ -119,34 +109,11 @@ fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) 
 }
 
 fn decide(pod: &Pod, args: &Args) -> DrainDecision {
-    let owner = pod
-        .metadata()
-        .owner_references
-        .iter()
-        .find(|owner| owner.controller == Some(true));
-    let phase = pod.status.as_ref().map_or("", |status| status.phase.as_str());
-    if matches!(phase, "Succeeded" | "Failed") {
-        return DrainDecision::Evicted(None);
-    }
-    if owner.is_some_and(|owner| owner.kind == "DaemonSet") {
-        return DrainDecision::Left("Pods managed by a DaemonSet");
-    }
-    let is_empty_dir = |volume: &Volume| {
-        let source = volume.volume_source.as_ref();
-        source.is_some_and(|source| source.empty_dir.is_some())
+    let options = DrainOptions {
+        force: args.force,
+        delete_emptydir_data: args.delete_emptydir_data,
     };
-    let has_data = pod
-        .spec
-        .as_ref()
-        .is_some_and(|spec| spec.volumes.iter().any(is_empty_dir));
-    match (owner.is_none(), has_data) {
-        (true, _) if !args.force => DrainDecision::Kept("Pods that declare no controller", "--force"),
-        (_, true) if !args.delete_emptydir_data => {
-            DrainDecision::Kept("Pods with local storage", "--delete-emptydir-data")
-        }
-        (true, _) => DrainDecision::Evicted(Some("Pods that declare no controller")),
-        (false, _) => DrainDecision::Evicted(None),
-    }
+    options.decide(pod)
 }
 
 /// Ends a pod, as soon as its budgets allow it, and waits until it is gone.

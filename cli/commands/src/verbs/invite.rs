@@ -10,9 +10,11 @@ use crate::person_roles;
 use anyhow::{Context as _, Result};
 use bosun_client::Client;
 use bosun_client::endpoint::{is_loopback, parse_addresses};
+use bosun_core::access::REPLACES_NODE;
 use bosun_core::kinds::{age, controller_reference};
 use bosun_identity::{AuthorityDigest, InvitationText, Secret};
 use bosun_proto::access_v1::{Invitation, User};
+use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource as _};
 use clap::{Args as ClapArgs, Subcommand};
@@ -74,6 +76,9 @@ enum Invited {
         /// with them. It is valid from that moment on. Needs --address
         #[arg(long, value_name = "FILE")]
         keys: Option<PathBuf>,
+        /// Let one machine take the place of this dead node, with `bosun cluster join --replace`
+        #[arg(long, value_name = "NODE", conflicts_with = "keys")]
+        replace: Option<String>,
     },
     /// Let a person use the cluster, once for each of their machines
     User {
@@ -126,6 +131,7 @@ async fn print_invitation(context: &CommandContext, invited: &Invited, args: &Op
         Invited::Node {
             once,
             keys: Some(file),
+            replace: _,
         } => {
             let addresses = early_addresses(args.address.as_deref())?;
             let seconds = args.expiration_seconds();
@@ -169,9 +175,16 @@ async fn invite(
     };
     let mut allowed = String::new();
     match invited {
-        Invited::Node { once, keys: _ } => {
+        Invited::Node {
+            once,
+            replace,
+            keys: _,
+        } => {
             early_invitation::NODE_PREFIX.clone_into(&mut invitation.metadata_mut().generate_name);
             invitation.single_use = *once;
+            if let Some(name) = replace {
+                allow_replacing(&mut invitation, &*client.get_as::<Node>("", name).await?);
+            }
         }
         Invited::User { name, role } => {
             let role = person_roles::wanted(context, &client, name, role.as_deref()).await?;
@@ -195,12 +208,22 @@ async fn invite(
     Ok((text, allowed))
 }
 
-/// An invitation that lets in a single node, for `bosun cluster`.
+/// The uid keeps the invitation from replacing a later node of that name.
+fn allow_replacing(invitation: &mut Invitation, node: &Node) {
+    invitation.single_use = true;
+    invitation
+        .metadata_mut()
+        .annotations
+        .insert(REPLACES_NODE.into(), node.metadata().uid.clone());
+}
+
+/// An invitation that lets in a single node, for `bosun cluster`. That node may take the place of `replaced`.
 pub async fn invite_one_node(
     context: &CommandContext,
     client: &Client,
     authority: AuthorityDigest,
     addresses: Vec<String>,
+    replaced: Option<&Node>,
 ) -> Result<InvitationText> {
     let mut invitation = Invitation {
         expiration_seconds: i64::try_from(VALID_FOR.as_secs())?,
@@ -208,6 +231,9 @@ pub async fn invite_one_node(
         ..Invitation::default()
     };
     early_invitation::NODE_PREFIX.clone_into(&mut invitation.metadata_mut().generate_name);
+    if let Some(node) = replaced {
+        allow_replacing(&mut invitation, node);
+    }
     store(context, client, invitation, authority, addresses).await
 }
 
@@ -275,7 +301,17 @@ fn explain(invited: &Invited, args: &Options, text: &InvitationText, allowed: &s
     let (time, id) = (age::duration(args.expiration_seconds()), &text.id);
     // In quotes, because shells expand the brackets of IPv6 addresses.
     match invited {
-        Invited::Node { once, keys } => {
+        Invited::Node {
+            replace: Some(name), ..
+        } => format!(
+            "On the new machine, run `sudo bosun cluster join --replace --node-name {name}`, and paste this text:\n\n  {text}\n\n\
+             The invitation is valid for {time}. `bosun delete invitation {id}` ends it sooner."
+        ),
+        Invited::Node {
+            once,
+            keys,
+            replace: None,
+        } => {
             let nodes = if *once { "one node" } else { "any number of nodes" };
             let start = match keys {
                 Some(_) => ", counted from the moment when the servers form their cluster with these keys",
@@ -336,6 +372,7 @@ mod tests {
     #[test]
     fn the_secret_is_no_argument_and_it_is_said_what_a_person_may_do() {
         let node = explained(Invited::Node {
+            replace: None,
             once: false,
             keys: None,
         });

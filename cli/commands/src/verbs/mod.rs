@@ -53,6 +53,7 @@ pub mod servers;
 pub(crate) mod service_backends;
 pub mod shared_options;
 mod slow_deletion;
+pub mod status;
 pub mod stop;
 pub mod suspend;
 pub mod top;

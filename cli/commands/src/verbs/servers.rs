@@ -10,7 +10,7 @@ use clap::{Args as ClapArgs, Subcommand};
 use std::time::Duration;
 
 /// How long a server may be silent before people are warned. The leader writes into its log after this time.
-const SILENT_MAX: Duration = Duration::from_secs(5);
+pub(super) const SILENT_MAX: Duration = Duration::from_secs(5);
 
 /// The arguments of `servers`.
 #[derive(Debug, ClapArgs)]
@@ -128,7 +128,8 @@ fn warning(servers: &Servers) -> Option<String> {
     }
     let (answering, needed) = (total - silent.len(), total / 2 + 1);
     Some(format!(
-        "{answering} of {total} servers answer, and {needed} are needed. No answer from {}: start it again, or a new one with its name",
+        "{answering} of {total} servers answer, and {needed} are needed. No answer from {}: start it again, or a new one with its name. If its \
+         machine has a new address, run `bosun cluster join --address IP` there, or change its --advertise",
         silent.join(", ")
     ))
 }

@@ -1,4 +1,4 @@
-//! The option `--archive-logs`: the object store for the whole output of containers.
+//! The object stores for the whole output of containers (`--archive-logs`), and for daily backups.
 
 use crate::setup::aws_profile;
 use anyhow::{Context as _, Result, bail};
@@ -44,13 +44,30 @@ pub(crate) fn open(url: &Url, environment: &Environment, disk: &dyn Disk) -> Res
             // What the store has taken is forgotten everywhere else.
             Arc::new(LocalFileSystem::new().with_fsync(true))
         } else {
-            let text = |path: &Path| String::from_utf8(disk.read(path).ok()?).ok();
-            let variables = aws_profile::completed(&environment.aws, environment.home.as_deref(), text)?;
-            Arc::new(bucket(url, &variables)?)
+            Arc::new(bucket(url, &aws_profile::of_process(environment, disk)?)?)
         };
         anyhow::Ok(Archive::new(store, root))
     };
     open().with_context(|| format!("--archive-logs {url}"))
+}
+
+/// The destination of daily backups. A directory must exist, because a missing one is probably a share that is not mounted.
+pub(crate) fn open_for_backups(url: &str, variables: &[(String, String)]) -> Result<Archive, String> {
+    let open = || {
+        let url: Url = url.parse()?;
+        let (_, root) = ObjectStoreScheme::parse(&url)?;
+        let Ok(directory) = url.to_file_path() else {
+            return Ok(Archive::new(Arc::new(bucket(&url, variables)?), root));
+        };
+        rustix::fs::access(&directory, rustix::fs::Access::WRITE_OK).context(
+            "the server's user cannot write there; under systemd, the directory must also be in ReadWritePaths= of bosun-server.service",
+        )?;
+        anyhow::Ok(Archive::new(
+            Arc::new(LocalFileSystem::new().with_fsync(true)),
+            root,
+        ))
+    };
+    open().map_err(|error| format!("{error:#}"))
 }
 
 fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {

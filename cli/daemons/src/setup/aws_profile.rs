@@ -2,6 +2,8 @@
 //! settings it knows keys, region and endpoint.
 
 use anyhow::{Result, bail};
+use bosun_commands::environment::Environment;
+use bosun_host::Disk;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -19,8 +21,14 @@ const SETTINGS: [(&str, &[&str]); 5] = [
 /// Those that belong together: with a key from the environment, none is taken from a file.
 const KEYS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
 
+/// The variables of this process, completed from the files.
+pub(crate) fn of_process(environment: &Environment, disk: &dyn Disk) -> Result<Vec<(String, String)>> {
+    let text = |path: &Path| String::from_utf8(disk.read(path).ok()?).ok();
+    completed(&environment.aws, environment.home.as_deref(), text)
+}
+
 /// The variables, and what they leave out as the files have it. `read` gives the text of a file, if it is there.
-pub(crate) fn completed(
+fn completed(
     variables: &[(String, String)],
     home: Option<&Path>,
     read: impl Fn(&Path) -> Option<String>,

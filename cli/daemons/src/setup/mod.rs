@@ -2,7 +2,7 @@
 
 pub(crate) mod agent_shutdown;
 pub(crate) mod archive;
-mod aws_profile;
+pub(crate) mod aws_profile;
 pub(crate) mod embedded;
 mod http_client;
 pub(crate) mod images;

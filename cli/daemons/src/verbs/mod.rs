@@ -5,6 +5,7 @@ pub mod backup;
 pub mod chaos;
 mod chaos_images;
 pub mod cluster;
+mod daily_backups;
 pub mod network;
 pub mod run;
 pub mod server;

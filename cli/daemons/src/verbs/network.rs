@@ -40,14 +40,22 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match args.command {
         Command::Client(network::Command::Check) => network::check(context).await,
         Command::Remove { runtime } => {
-            let claim = bosun_network::daemon::claim_network()?;
-            let usual = bosun_runtime::RuntimeKind::usual_engines();
-            for engine in runtime.map_or(usual.into(), |engine| vec![engine]) {
-                engine.leave_pod_network(&context.host).await?;
-            }
-            bosun_network::daemon::remove(&claim)?;
+            remove(context, runtime).await?;
             Ok(print_line("the network of pods is removed from this machine")?)
         }
         Command::Daemon => tokio::task::block_in_place(bosun_network::daemon::run),
     }
+}
+
+/// Ends the network daemon, and removes its interfaces, routes and rules. `runtime` replaces the usual engines.
+pub(super) async fn remove(
+    context: &CommandContext,
+    runtime: Option<bosun_runtime::RuntimeKind>,
+) -> Result<()> {
+    let claim = bosun_network::daemon::claim_network()?;
+    let usual = bosun_runtime::RuntimeKind::usual_engines();
+    for engine in runtime.map_or(usual.into(), |engine| vec![engine]) {
+        engine.leave_pod_network(&context.host).await?;
+    }
+    bosun_network::daemon::remove(&claim)
 }

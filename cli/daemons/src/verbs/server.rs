@@ -12,9 +12,11 @@ use bosun_commands::host_names::{self, parse_host_name, parse_origin};
 use bosun_commands::signals::Stop;
 use bosun_commands::version::VERSION;
 use bosun_control_plane::{
-    Config, Keys, OnFullDisk, RestartingServer, RestoreFrom, Retention, TimeoutSettings,
+    Config, Keys, OnFullDisk, RestartingServer, RestoreFrom, Retention, StoredServer, TimeoutSettings,
 };
 use bosun_core::network::RangeSettings;
+use bosun_host::Disk;
+use bosun_identity::Keyring;
 use bosun_proto::network::Ipv4Net;
 use bosun_proto::scalars::Amount;
 use bosun_runtime::linux::oom_score;
@@ -23,6 +25,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use url::Url;
+
+/// How often a server that waits for its data looks again.
+const DATA_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The arguments of `server`.
 #[derive(Debug, ClapArgs)]
@@ -62,6 +67,9 @@ pub struct Args {
     /// The key of the backup [default: the file of the backup with .key behind its name]
     #[arg(long, value_name = "KEYFILE", requires = "restore")]
     key: Option<PathBuf>,
+    /// Restore a copy that cannot harm the original, and starts pods only in these namespaces
+    #[arg(long, value_name = "NAMESPACES", value_delimiter = ',', num_args = 0..=1, requires = "restore", conflicts_with_all = ["keys", "archive_logs"])]
+    rehearsal: Option<Vec<String>>,
     /// Serve other machines in plain text as well, and without asking who they are
     #[arg(long)]
     insecure_plaintext: bool,
@@ -175,7 +183,10 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         restore: args.restore.map(|backup| RestoreFrom {
             key: key_file_of(&backup, args.key),
             backup,
+            rehearsal: args.rehearsal,
         }),
+        may_found: !context.environment.is_member,
+        open_store: Some(crate::setup::archive::open_for_backups),
         insecure_plaintext: args.insecure_plaintext,
         local_users: args.local_users.chosen(),
         retained_logs: Retention {
@@ -196,13 +207,45 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     };
     let stop = Stop::listen();
     let host = context.host.clone().with_urgent_threads()?;
-    let mut server = RestartingServer::new(config, host, OnFullDisk::Wait);
+    let mut server = RestartingServer::new(config.clone(), host, OnFullDisk::Wait);
     tokio::select! {
-        failed = serve(&mut server) => failed,
+        failed = async {
+            wait_for_data(&*context.host.disk, &config).await;
+            serve(&mut server).await
+        } => failed,
         () = stop.requested() => {
             server.stop().await;
             Ok(())
         }
+    }
+}
+
+/// Waits while a server of `bosun cluster` cannot start until a person acts. If it exited, systemd would start it each second.
+async fn wait_for_data(disk: &dyn Disk, config: &Config) {
+    let directory = &config.data_directory;
+    let obstacle = || {
+        if config.may_found || config.restore.is_some() || config.keys != Keys::DataDirectory {
+            None
+        } else if matches!(Keyring::read(disk, &directory.join("keyring")), Ok(None)) {
+            Some(
+                "its keyring is missing, and it never forms a second cluster. If all servers are lost, use `bosun cluster init --restore`",
+            )
+        } else {
+            let stored = StoredServer::read(disk, directory).ok()??;
+            stored
+                .is_removed
+                .then_some("its cluster has removed it. To clean the machine, run `bosun cluster leave`")
+        }
+    };
+    if let Some(why) = obstacle() {
+        tracing::error!(
+            why,
+            directory = %directory.display(),
+            "this server waits; to let it join again, pipe another server's keyring into `bosun cluster join --control-plane ADDRESS`"
+        );
+    }
+    while obstacle().is_some() {
+        tokio::time::sleep(DATA_CHECK_INTERVAL).await;
     }
 }
 

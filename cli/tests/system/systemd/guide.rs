@@ -8,7 +8,8 @@ use super::site::{SECTIONS, Site, guide_commands, read};
 #[test]
 fn the_guide_is_short_and_no_command_is_left_out() {
     let commands = guide_commands();
-    assert!((1..=10).contains(&commands.len()));
+    // The last command only shows the result.
+    assert!((1..=7).contains(&commands.len()));
     for (section, command) in commands {
         assert!(SECTIONS.contains(&section.as_str()), "no test runs `{command}`");
     }

@@ -43,7 +43,7 @@ fn run_a_second_time(site: &Site) {
     let before = state();
     first.says(INIT, "survives the loss");
     first.says(&join_command(second, third), "survives the loss");
-    second.refuses(INIT, "data of another cluster");
+    second.says(INIT, "survives the loss");
     first.refuses(&format!("{INIT} --node-name other"), "would set `--name other`");
     assert_eq!(state(), before);
     assert!(

@@ -2,6 +2,7 @@
 //! four machines, so `.ci/run` runs only two at a time.
 
 mod authority;
+mod emergencies;
 mod guide;
 mod mistakes;
 mod restores;

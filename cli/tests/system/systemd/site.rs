@@ -10,7 +10,7 @@ use crate::needs;
 pub(super) const KEYRING: &str = "sudo cat /var/lib/bosun/server/keyring";
 pub(super) const INSTALL: &str = "curl -fsSL $RELEASE/install.sh | sudo sh";
 /// The sections of the guide that have commands.
-pub(super) const SECTIONS: [&str; 3] = ["Install Bosun", "Form the cluster", "Serve the application"];
+pub(super) const SECTIONS: [&str; 2] = ["Form the cluster", "Serve the application"];
 /// The machines have the addresses 192.0.2.1 to 192.0.2.4.
 const NAMES: [&str; 4] = ["first", "second", "third", "fourth"];
 const RECOVERY_MAX: Duration = Duration::from_secs(90);
@@ -50,7 +50,7 @@ impl Site {
 
     /// Runs the commands of the guide that form the cluster.
     pub(super) fn form_cluster(&self) -> String {
-        let output = self.run_guide(&SECTIONS[..2]);
+        let output = self.run_guide(&SECTIONS[..1]);
         for text in [
             "it has one server",
             "both of its two servers",
@@ -71,7 +71,7 @@ impl Site {
         let manifest = read("examples/https-app.yaml").replace("  email:", &format!("{settings}  email:"));
         self.first
             .run(&format!("cat >https-app.yaml <<'END'\n{manifest}END"));
-        let output = self.run_guide(&SECTIONS[2..]);
+        let output = self.run_guide(&SECTIONS[1..]);
         assert!(output.contains("Welcome to nginx"), "{output}");
         output
     }
@@ -177,4 +177,21 @@ pub(super) fn reinstall(machine: &Machine) {
     machine.wipe_disk();
     machine.power_on();
     machine.run(INSTALL);
+}
+
+/// Runs a command as root again and again, and kills it after its first line of output, then after its second one, until a run ends by itself.
+/// The commands print a line for each step.
+pub(super) fn interrupt(machine: &Machine, command: &str) {
+    for lines in 1.. {
+        let output = machine.run(&format!(
+            "sudo bash -c 'exec 3< <(exec {command}); head -n {lines} <&3; kill -KILL $! 2>/dev/null; wait $!; echo code $?'"
+        ));
+        if output.ends_with("code 0") {
+            return;
+        }
+        assert!(
+            output.ends_with("code 137"),
+            "`{command}` has failed after interruptions: {output}"
+        );
+    }
 }

@@ -34,7 +34,7 @@ pub(super) struct Cluster {
     machines: Vec<Machine>,
     /// Has the registry, and stands for the internet.
     pub(super) hub: Machine,
-    mirror: String,
+    pub(super) mirror: String,
 }
 
 /// Where a node's agent runs.

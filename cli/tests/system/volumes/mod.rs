@@ -7,6 +7,7 @@ mod database;
 mod every_step;
 mod files;
 mod recovery;
+mod rehearsal;
 mod repositories;
 mod settings;
 mod swaps;

@@ -7,14 +7,18 @@
 use std::sync::Arc;
 
 use bosun_proto::access_v1::{Credential, Invitation, User};
+use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Key, Kind, Object, Resource};
 
+use super::deletion::end_access;
 use super::key_owner::{KeyOwner, owner_of_key};
-use crate::kinds::{controller_reference, invitation};
+use crate::kinds::{controller_reference, invitation, node};
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
 
+/// The annotation of an Invitation with the uid of the Node whose machine it may replace.
+pub const REPLACES_NODE: &str = "bosun.dev/replaces-node";
 /// The longest host name of Linux.
 const MACHINE_CHARS_MAX: usize = 64;
 
@@ -63,10 +67,13 @@ pub enum InvitationError {
     },
     /// Another machine has joined under that name.
     #[error(
-        "node {0:?} has joined with another key: if its machine is gone or was set up again, delete the Node and invite \
-         it again; if it is another machine, give this one another --node-name"
+        "node {0:?} has joined with another key: if its machine is gone or was set up again, use `bosun invite node \
+         --replace {0}` and `bosun cluster join --replace`, or delete the Node and invite it again; if it is another machine, give this one another --node-name"
     )]
     NodeTaken(String),
+    /// The invitation may only add nodes, or replace another one.
+    #[error("this invitation may not replace node {0:?}; ask for one from `bosun invite node --replace {0}`")]
+    NoReplacement(String),
     /// The key belongs to somebody else.
     #[error("this key is that of {0}; to join as somebody else, use another key")]
     KeyTaken(KeyOwner),
@@ -139,6 +146,30 @@ pub fn admit_node(
     };
     let owner = controller_reference(Kind::Node, &metadata);
     Ok(register(snapshot, registration, invitation, owner, stamp))
+}
+
+/// Lets a new machine take the place of a dead one. Returns the writes that declare the node off, and give it the new key instead of its own.
+/// The Node stays, with its labels and taints. There are no writes if the key is known already, or if there is no such Node.
+pub fn replace_node(
+    snapshot: &Snapshot,
+    registration: KeyRegistration<'_>,
+    name: &str,
+    stamp: &mut Stamp<'_>,
+) -> Result<Vec<Write>, InvitationError> {
+    let stored = snapshot.find::<Node>("", name);
+    let Some(stored) = stored.filter(|_| owner_of_key(snapshot, registration.key).is_none()) else {
+        return admit_node(snapshot, registration, name, "", stamp).map(|_| Vec::new());
+    };
+    let invitation = valid_invitation(snapshot, registration, stamp)?;
+    if invitation.metadata().annotations.get(REPLACES_NODE) != Some(&stored.metadata().uid) {
+        return Err(InvitationError::NoReplacement(name.to_owned()));
+    }
+    let object = Object::from(stored.clone());
+    let (mut writes, _) = end_access(snapshot, &object);
+    writes.push(Write::replace(&object, node::taints::with_declared_off(stored)));
+    let owner = controller_reference(Kind::Node, stored.metadata());
+    writes.extend(register(snapshot, registration, invitation, owner, stamp));
+    Ok(writes)
 }
 
 /// The Invitation, if its secret is right and it still lets in another key.

@@ -21,6 +21,6 @@ pub use account_token::{
 pub use agent_authorization::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
-pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};
+pub use invitation::{InvitationError, KeyRegistration, REPLACES_NODE, admit_node, admit_user, replace_node};
 pub use key_owner::{KeyOwner, owner_of_key};
 pub use signed_token::{SecretClaims, SignedToken};

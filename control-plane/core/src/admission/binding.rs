@@ -9,6 +9,7 @@ use super::node_loss_policy;
 use super::pod_security::{NEEDS_ISOLATION, needs_isolation};
 use crate::kinds::{node, pod};
 use crate::refusal::Refusal;
+use crate::rehearsal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};
 use crate::volumes::provisioning::SELECTED_NODE;
@@ -53,6 +54,9 @@ pub fn bind(
     let need = ImageNeed::of(spec, needs_isolation(snapshot, &key.namespace));
     if !is_isolating && need == ImageNeed::Isolation {
         return Err(Refusal::Forbidden(key.clone(), NEEDS_ISOLATION.into()));
+    }
+    if let Some(obstacle) = rehearsal::obstacle(snapshot, stored) {
+        return Err(Refusal::Forbidden(key.clone(), obstacle));
     }
     let volumes = PodVolumes::of(snapshot, stored, &TakenStorage::default());
     let on_node_loss =

@@ -25,6 +25,7 @@ mod missing_role;
 mod network;
 pub mod node_join;
 mod node_labels;
+pub mod node_leave;
 pub mod node_loss_policy;
 pub mod node_pressure;
 mod patch;

@@ -122,14 +122,17 @@ pub fn may_have_other_agent(stored: &Node, reported: &Node) -> bool {
     directories.is_some_and(|(stored, reported)| stored != reported) && !node::is_signed_off(stored)
 }
 
-/// Sets or removes the annotations of tunnel and watchdog. What an agent with another key has said about the network no longer holds.
+/// Sets or removes the annotations of tunnel, watchdog and supervisor. What an agent with another key has said about the network no longer holds.
 fn follow_annotations(node: &mut Node, reported: &Node) {
     let reported = &reported.metadata().annotations;
     if node.metadata().annotations.get(TUNNEL_KEY_ANNOTATION) != reported.get(TUNNEL_KEY_ANNOTATION) {
         node::conditions::remove(node, NETWORK_CONDITION);
     }
     let annotations = &mut node.metadata_mut().annotations;
-    for name in node::TUNNEL_ANNOTATIONS.into_iter().chain([WATCHDOG_ANNOTATION]) {
+    for name in node::TUNNEL_ANNOTATIONS
+        .into_iter()
+        .chain([WATCHDOG_ANNOTATION, node::OUTDATED_SUPERVISOR_ANNOTATION])
+    {
         match reported.get(name) {
             Some(value) => annotations.insert(name.to_owned(), value.clone()),
             None => annotations.remove(name),

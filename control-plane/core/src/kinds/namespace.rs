@@ -25,6 +25,12 @@ pub const PRIORITY_SCOPE_ANNOTATION: &str = "bosun.dev/priority-scope";
 pub const WEIGHT_ANNOTATION: &str = "bosun.dev/weight";
 /// The annotation of the settings' namespace with the lines of history that restores have begun, the oldest first.
 pub(crate) const LINES_ANNOTATION: &str = "bosun.dev/lines";
+/// The annotation of the settings' namespace with the id of the key for daily backups. They are off if it is empty or missing.
+pub const BACKUP_KEY_ANNOTATION: &str = "bosun.dev/backup-key-id";
+/// The annotation of the settings' namespace with the URL to which servers copy their daily backups.
+pub const BACKUP_DESTINATION_ANNOTATION: &str = "bosun.dev/backups-to";
+/// The annotation of the settings' namespace that makes the cluster a rehearsal. It lists the namespaces whose pods may start.
+pub(crate) const REHEARSAL_ANNOTATION: &str = "bosun.dev/rehearsal";
 /// The highest weight.
 const WEIGHT_MAX: u16 = 1_000;
 
@@ -65,7 +71,11 @@ impl Rules for Namespace {
             metadata::keep_annotations(
                 self.metadata_mut(),
                 stored.metadata(),
-                &[PRIORITY_SCOPE_ANNOTATION],
+                &[
+                    PRIORITY_SCOPE_ANNOTATION,
+                    BACKUP_KEY_ANNOTATION,
+                    BACKUP_DESTINATION_ANNOTATION,
+                ],
             );
         }
     }
@@ -87,11 +97,14 @@ impl Rules for Namespace {
     }
 
     fn validate_update(&self, old: &Self) -> Vec<FieldError> {
-        const WAY_OUT: &str = "start the servers with --pod-cidr or --service-cidr";
         Check::collect(|check| {
             for name in leader_annotations(old) {
                 let [old, new] = [old, self].map(|namespace| namespace.metadata().annotations.get(*name));
-                check.unchanged(&format!("metadata.annotations[{name}]"), &old, &new, WAY_OUT);
+                let way_out = match *name {
+                    LINES_ANNOTATION | REHEARSAL_ANNOTATION => "only the restore of a backup sets it",
+                    _ => "start the servers with --pod-cidr or --service-cidr",
+                };
+                check.unchanged(&format!("metadata.annotations[{name}]"), &old, &new, way_out);
             }
         })
     }
@@ -134,7 +147,12 @@ fn check_priority_scope(check: &mut Check, namespace: &Namespace) {
 /// The annotations that only the leader writes.
 fn leader_annotations(namespace: &Namespace) -> &'static [&'static str] {
     if namespace.metadata().name == SETTINGS_NAMESPACE {
-        &[POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, LINES_ANNOTATION]
+        &[
+            POD_CIDR_ANNOTATION,
+            SERVICE_CIDR_ANNOTATION,
+            LINES_ANNOTATION,
+            REHEARSAL_ANNOTATION,
+        ]
     } else {
         &[]
     }

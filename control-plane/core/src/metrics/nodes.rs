@@ -6,6 +6,7 @@ use bosun_proto::core_v1::{Namespace, Node};
 use super::containers::add_amount;
 use super::text::push_label;
 use super::{Measured, Metric, Samples, add_condition, add_time, gauge};
+use crate::daily_backups::DailyBackups;
 use crate::kinds::namespace;
 use crate::kinds::node::{spec, status};
 
@@ -107,6 +108,15 @@ impl Measured for Namespace {
             "kube_namespace_created",
             "When a namespace was created, in seconds since 1970.",
             |namespace: &Self, samples| add_time(samples, namespace.metadata().creation_timestamp),
+        ),
+        gauge(
+            "bosun_last_backup_timestamp_seconds",
+            "When the last good daily backup of the cluster was made, in seconds since 1970. 0 if there is none, and absent if they are off.",
+            |namespace: &Self, samples| {
+                if let Some(backups) = DailyBackups::in_namespace(namespace) {
+                    samples.add(&[], backups.last_time.map_or(0, |time| time.seconds));
+                }
+            },
         ),
         gauge(
             "kube_namespace_status_phase",

@@ -3,6 +3,7 @@
 //! [`of`] decides. The rules that need only the object itself are in [`crate::kinds::problem`], because `get` has no snapshot.
 
 mod cron_jobs;
+mod machines;
 pub mod replicas;
 mod report;
 mod workloads;
@@ -15,6 +16,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
+pub use machines::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
 pub use report::{ProblemEntry, ProblemReport, all};
 pub use workloads::uncreated_pods;
 
@@ -51,7 +53,8 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         Object::Job(job) => of_job(snapshot, job),
         Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
         Object::Pod(pod) => of_pod(snapshot, pod),
-        Object::Node(node) => problem::of_node(node),
+        Object::Node(node) => machines::of_node(snapshot, node),
+        Object::Namespace(namespace) => machines::of_backups(namespace, now),
         Object::Deployment(_)
         | Object::ReplicaSet(_)
         | Object::ReplicationController(_)

@@ -8,6 +8,7 @@ use bosun_proto::{Kind, Object};
 use serde::Serialize;
 
 use super::{WAIT_SECONDS, from_first_moment, may_be_starting, replicas};
+use crate::daily_backups::DailyBackups;
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
@@ -18,7 +19,8 @@ const ENTRIES_MAX: usize = 500;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.
-const KINDS: [Kind; 10] = [
+const KINDS: [Kind; 11] = [
+    Kind::Namespace,
     Kind::Node,
     Kind::CronJob,
     Kind::Job,
@@ -39,6 +41,8 @@ pub struct ProblemReport {
     pub items: Vec<ProblemEntry>,
     /// How many problems need attention, including those that the list has no room for.
     pub needing_attention: usize,
+    /// `None` if they are off, or the person may not list namespaces.
+    pub daily_backups: Option<DailyBackups>,
 }
 
 /// An object with its problem.
@@ -112,6 +116,7 @@ impl ProblemReport {
         Self {
             items,
             needing_attention,
+            daily_backups: DailyBackups::of(snapshot).filter(|_| shown.contains(&Kind::Namespace)),
         }
     }
 }

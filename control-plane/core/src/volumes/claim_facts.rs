@@ -46,6 +46,17 @@ pub struct ClaimFacts {
 }
 
 impl ClaimFacts {
+    /// What a person does after the claim's node has lost its disk: a command, or a comment if there is no backup.
+    pub fn restore_step(&self) -> String {
+        let Self { namespace, name, .. } = self;
+        match self.backup_cron_job {
+            Some(_) => format!("bosun volume restore {name} -n {namespace}"),
+            None => format!(
+                "# No backup is known. To go on without the data: bosun delete pvc {name} -n {namespace}"
+            ),
+        }
+    }
+
     /// The facts of all bound claims of a namespace, or of the cluster. `usages` has the measurement of each node.
     pub fn all(
         snapshot: &Snapshot,

@@ -25,6 +25,7 @@ use super::{TakenStorage, disk_bytes};
 use crate::kinds::node::selector_terms::term_matches;
 use crate::kinds::persistent_volume::FILESYSTEM;
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, pod, storage_class};
+use crate::rehearsal;
 use crate::state::{Snapshot, Write};
 
 /// What a user can do if the node with the data may never come back.
@@ -83,6 +84,10 @@ impl PodVolumes {
     /// The claims of a pod.
     pub fn of(snapshot: &Snapshot, pod: &Pod, taken: &TakenStorage) -> Self {
         let mut volumes = Self::default();
+        if let Some(obstacle) = rehearsal::obstacle(snapshot, pod) {
+            volumes.block(obstacle);
+            return volumes;
+        }
         for key in pod::claims_named_by(pod) {
             if let Err(problem) = volumes.add(snapshot, pod, &key) {
                 volumes.block(problem);

@@ -29,6 +29,7 @@ mod placement;
 mod problems_tests;
 mod properties;
 mod queries;
+mod rehearsal_tests;
 mod scenarios;
 mod scheduler;
 mod script;

@@ -261,3 +261,30 @@ fn a_claim_has_a_problem_if_it_is_lost_or_pending_for_a_pod_that_has_one() {
         assert_eq!(reason.as_deref(), expected, "{name} {phase}");
     }
 }
+
+#[test]
+fn a_node_is_cut_off_only_if_another_one_could_answer() {
+    let mut fixture = Fixture::with_node();
+    fixture.add_node("n2", &[]);
+    for (name, blocked) in [("n1", "True"), ("n2", "Unknown")] {
+        let stored = fixture.get::<bosun_proto::core_v1::Node>(name);
+        let mut node = stored.clone();
+        node.spec.get_or_insert_default().pod_cidr = format!("10.192.{}.0/24", &name[1..]);
+        let annotations = &mut node.metadata.get_or_insert_default().annotations;
+        annotations.insert(bosun_proto::network::TUNNEL_KEY_ANNOTATION.into(), "key".into());
+        let said = serde_json::json!([{"type": "PodNetwork", "status": "True"}, {"type": "bosun.dev/TunnelBlocked", "status": blocked}]);
+        let said: Vec<_> = serde_json::from_value(said).unwrap();
+        bosun_core::kinds::node::conditions::set_network(&mut node, &said, fixture.now());
+        fixture.must(vec![bosun_core::state::Write::replace(&stored.into(), node)]);
+    }
+    let reasons = |fixture: &Fixture| -> Vec<String> {
+        report(fixture)
+            .items
+            .into_iter()
+            .map(|item| item.problem.reason)
+            .collect()
+    };
+    assert_eq!(reasons(&fixture), [problems::TUNNEL_BLOCKED]);
+    fixture.set_node_health("n2", bosun_core::node_health::NodeHealth::Unreachable);
+    assert_eq!(reasons(&fixture), ["NotReady"]);
+}

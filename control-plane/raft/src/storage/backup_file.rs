@@ -56,13 +56,39 @@ impl BackupWriter {
     }
 
     /// Makes the backup durable, and gives the file its name.
-    pub fn finish(mut self) -> io::Result<()> {
-        self.keep().map_err(|error| unwritten(&self.path, &error))
+    pub fn finish(self) -> io::Result<()> {
+        self.seal()?.publish()
     }
 
-    fn keep(&mut self) -> io::Result<()> {
-        self.pieces.finish()?;
-        self.draft.rename(&self.path)
+    /// Makes the backup durable under the name of its draft.
+    pub fn seal(mut self) -> io::Result<SealedBackup> {
+        self.pieces
+            .finish()
+            .map_err(|error| unwritten(&self.path, &error))?;
+        Ok(SealedBackup {
+            draft: self.draft,
+            path: self.path,
+        })
+    }
+}
+
+/// A whole backup that has not replaced the earlier one yet.
+pub struct SealedBackup {
+    draft: Draft,
+    path: PathBuf,
+}
+
+impl SealedBackup {
+    /// Where it can be read.
+    pub fn draft(&self) -> &Path {
+        &self.draft.path
+    }
+
+    /// Gives the file its name.
+    pub fn publish(mut self) -> io::Result<()> {
+        self.draft
+            .rename(&self.path)
+            .map_err(|error| unwritten(&self.path, &error))
     }
 }
 

@@ -1,12 +1,14 @@
-//! Sends the state and the keyring of this server to `bosun backup`, which encrypts them. Somebody who has a backup and its key
-//! controls the cluster, so only callers who may do everything get one.
+//! The content of a backup: the state and the keyring of this server, not encrypted yet. Also the key for daily backups. Somebody who has
+//! a backup and its key controls the cluster, so only callers who may do everything get one, or choose the key.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bosun_core::access::rbac::holds_everything;
+use bosun_core::daily_backups::DailyBackups;
 use bosun_core::state::{Snapshot, encode_snapshot};
 use bosun_host::Host;
-use bosun_proto::api::BackupPart;
+use bosun_identity::{BackupKey, Keyring};
 use bosun_proto::log::BackupHead;
 use bytes::Bytes;
 use prost::Message;
@@ -14,9 +16,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
 use super::data_keys::ServerDataKeys;
+use super::server_client;
 use crate::caller::Requester;
 use crate::refusals::status_of;
 use crate::replica::{Freshness, Replica};
+use crate::shared_value::SharedValue;
 
 /// Backups that are sent at once. The encoded state takes a seventh of the memory that the state itself does.
 const BACKUPS_MAX: usize = 1;
@@ -51,6 +55,62 @@ impl Backups {
         let turn = turn.map_err(|_| {
             Status::unavailable("this server is sending another backup: try again when that has ended")
         })?;
+        self.encode(snapshot, turn).await
+    }
+
+    /// The same for this server's daily backup, which waits for its turn.
+    pub(super) async fn make_own(&self) -> Result<BackupParts, Status> {
+        let turn = Arc::clone(&self.turns).acquire_owned().await;
+        let snapshot = Freshness::MostRecent.snapshot(&self.replica).await;
+        self.encode(
+            snapshot.map_err(status_of)?,
+            turn.expect("nobody closes the semaphore"),
+        )
+        .await
+    }
+
+    /// Puts a person's key for daily backups into the keyring. The other servers fetch it once the settings name it.
+    pub(super) async fn adopt_key(&self, requester: &Requester, text: &str) -> Result<(), Status> {
+        let snapshot = Freshness::MostRecent.snapshot(&self.replica).await;
+        let snapshot = snapshot.map_err(status_of)?;
+        authorize(&snapshot, requester)?;
+        let key =
+            BackupKey::decode(text).ok_or_else(|| Status::invalid_argument("that is no key for backups"))?;
+        if DailyBackups::of(&snapshot).is_some_and(|backups| backups.key_id != key.id()) {
+            return Err(Status::failed_precondition(
+                "the daily backups are on, with another key",
+            ));
+        }
+        self.data_keys
+            .adopt_backup_key(key)
+            .await
+            .map_err(Status::internal)
+    }
+
+    /// The key for daily backups with this id, from this server's keyring or from that of another server.
+    pub(super) async fn key(&self, id: &str) -> Result<BackupKey, String> {
+        let find = |keyring: &[u8]| Keyring::decode(keyring, Path::new("")).ok()?.backup_key(id);
+        if let Some(key) = find(&self.data_keys.keyring().await?) {
+            return Ok(key);
+        }
+        for member in self.replica.raft().members().servers {
+            let head = server_client::backup_head(&self.host.network, &member.server.address).await;
+            if let Some(key) = head.ok().and_then(|head| find(&head.keyring)) {
+                self.data_keys.adopt_backup_key(key.clone()).await?;
+                return Ok(key);
+            }
+        }
+        Err(
+            "no server that answers has the key; give it to them with `bosun backup --daily --key KEYFILE`"
+                .to_owned(),
+        )
+    }
+
+    async fn encode(
+        &self,
+        snapshot: SharedValue<Snapshot>,
+        turn: OwnedSemaphorePermit,
+    ) -> Result<BackupParts, Status> {
         let keyring = self.data_keys.keyring().await.map_err(Status::internal)?;
         let raft = self.replica.raft();
         let head = BackupHead {
@@ -59,6 +119,11 @@ impl Backups {
             time: Some(self.replica.now().whole_seconds()),
             applied_index: raft.status().applied_index.unwrap_or_default(),
             keyring: keyring.into(),
+            servers: raft
+                .members()
+                .voters()
+                .map(|voter| voter.server.name.clone())
+                .collect(),
         };
         let encode = move || {
             let mut state = Vec::<u8>::new();
@@ -86,15 +151,14 @@ pub(crate) struct BackupParts {
 }
 
 impl Iterator for BackupParts {
-    type Item = Result<BackupPart, Status>;
+    type Item = Bytes;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let content = match self.head.take() {
-            Some(head) => head,
-            None if self.state.is_empty() => return None,
-            None => self.state.split_to(PART_BYTES.min(self.state.len())),
-        };
-        Some(Ok(BackupPart { content }))
+        match self.head.take() {
+            Some(head) => Some(head),
+            None if self.state.is_empty() => None,
+            None => Some(self.state.split_to(PART_BYTES.min(self.state.len()))),
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::{Host, Network};
-use bosun_identity::{DataKey, DataKeys, Keyring};
+use bosun_identity::{BackupKey, DataKey, DataKeys, Keyring};
 use bosun_proto::api;
 use bosun_raft::Members;
 use tokio::sync::{Mutex, watch};
@@ -116,10 +116,32 @@ impl ServerDataKeys {
         read.map_err(|error| format!("keyring {}: {error}", self.path.display()))
     }
 
-    /// Changes the keys on disk, and then here. The rest of the keyring stays.
+    /// Stores a key for daily backups in the keyring.
+    pub(crate) async fn adopt_backup_key(&self, key: BackupKey) -> Result<(), String> {
+        self.change_keyring(|keyring| {
+            keyring.adopted_backup_key = Some(key);
+            true
+        })
+        .await
+    }
+
+    /// Changes the data keys. The rest of the keyring stays.
     async fn change(
         &self,
         change: impl FnOnce(&DataKeys) -> DataKeys + Send + 'static,
+    ) -> Result<(), String> {
+        self.change_keyring(|keyring| {
+            let before = keyring.data_keys.numbers();
+            keyring.data_keys = change(&keyring.data_keys);
+            keyring.data_keys.numbers() != before
+        })
+        .await
+    }
+
+    /// Changes the keyring on disk, and then the data keys here. `change` returns whether it has changed anything.
+    async fn change_keyring(
+        &self,
+        change: impl FnOnce(&mut Keyring) -> bool + Send + 'static,
     ) -> Result<(), String> {
         let _changing = self.changing.lock().await;
         let (disk, path) = (Arc::clone(&self.host.disk), self.path.clone());
@@ -127,12 +149,9 @@ impl ServerDataKeys {
             let keyring = Keyring::read(&*disk, &path).map_err(|error| error.to_string())?;
             let mut keyring =
                 keyring.ok_or_else(|| format!("keyring {}: the file is missing", path.display()))?;
-            let changed = change(&keyring.data_keys);
-            let numbers = changed.numbers();
-            if numbers != keyring.data_keys.numbers() {
-                keyring.data_keys = changed;
+            if change(&mut keyring) {
                 keyring.write(&*disk, &path).map_err(|error| error.to_string())?;
-                tracing::info!(data_keys = ?numbers, "the keyring has other data keys now");
+                tracing::info!(data_keys = ?keyring.data_keys.numbers(), "the keyring has other keys now");
             }
             Ok::<_, String>(keyring.data_keys)
         };

@@ -198,9 +198,29 @@ impl ServerIdentity {
     }
 }
 
-/// The id of the cluster to which the server with this data directory belongs. `None` if it has no identity yet.
-pub fn stored_cluster_id(disk: &dyn Disk, directory: &Path) -> io::Result<Option<String>> {
-    Ok(ServerIdentity::read(disk, directory)?.map(|identity| identity.cluster_id))
+/// What a data directory says about its server, for `bosun cluster`.
+#[derive(Clone, Debug)]
+pub struct StoredServer {
+    /// The id of its cluster.
+    pub cluster_id: String,
+    /// Its number in that cluster.
+    pub server_id: u64,
+    /// Whether that cluster has removed it.
+    pub is_removed: bool,
+    /// When the backup was made with which it has formed its cluster; empty if there was none.
+    pub backup_time: String,
+}
+
+impl StoredServer {
+    /// `None` if the server has no identity yet.
+    pub fn read(disk: &dyn Disk, directory: &Path) -> io::Result<Option<Self>> {
+        Ok(ServerIdentity::read(disk, directory)?.map(|identity| Self {
+            is_removed: identity.stage == Stage::Removed,
+            cluster_id: identity.cluster_id,
+            server_id: identity.server_id,
+            backup_time: identity.backup_time,
+        }))
+    }
 }
 
 fn path_in(directory: &Path) -> PathBuf {

@@ -49,7 +49,11 @@ fn read_or_make(host: &Host, config: &Config, address: &str) -> Result<Option<Ke
             if let Some(present) = read(&path)? {
                 return Ok(Some(present));
             }
-            if config.servers.iter().any(|server| server != address) || has_joined(disk, config)? {
+            let only_joins = !config.may_found && !has_begun(disk, config)?;
+            if only_joins
+                || config.servers.iter().any(|server| server != address)
+                || has_joined(disk, config)?
+            {
                 // The others could not know a keyring that this server makes.
                 return Ok(None);
             }

@@ -12,9 +12,11 @@
 //! A server that has lost a part of its log joins again ([`rejoin`]), through the servers in [`peers`]. [`state_comparison`] finds servers
 //! whose state differs, [`quarantine`] keeps them from serving, and [`stopped_servers`] lets the leader know of both kinds.
 //!
-//! [`service`] answers the calls of clients and other servers about all this, and [`backups`] sends the state to `bosun backup`.
+//! [`service`] answers the calls of clients and other servers about all this, and [`backups`] encodes the state for `bosun backup` and
+//! [`daily_backups`].
 
 pub(crate) mod backups;
+pub(crate) mod daily_backups;
 pub(crate) mod data_keys;
 mod formation;
 pub(crate) mod identity;

@@ -6,14 +6,19 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bosun_core::rehearsal;
 use bosun_core::state::encode_snapshot;
 use bosun_core::volumes::lines;
 use bosun_host::{DataDirectory, Disk, Host, OpenMode};
 use bosun_identity::Keyring;
 use bosun_raft::{RaftSettings, create_with_state};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 
+use super::daily_backups::BACKUPS_DIRECTORY;
 use super::formation::ServerAnswer;
 use super::identity::{ServerIdentity, Stage, check_name};
 use super::{keys, startup};
@@ -23,6 +28,24 @@ use crate::config::{Config, Keys, RestoreFrom};
 
 /// Files of the log that a server makes when it starts: the first one, and one in reserve.
 const SEGMENTS_AT_START: u64 = 2;
+
+/// How the names of directories begin into which `bosun cluster` has set old data aside.
+pub const RETIRED_PREFIX: &str = "old-";
+
+/// Whether an entry of a data directory is in the way of a restore. Daily backups and retired data are not.
+pub fn is_server_data(name: &str) -> bool {
+    name != BACKUPS_DIRECTORY && name != "lost+found" && !name.starts_with(RETIRED_PREFIX)
+}
+
+/// Does only the restore of [`crate::Server::start`], so that another process can be the server.
+pub fn restore_directory(config: Config, host: Host) -> BoxFuture<'static, Result<(), String>> {
+    let restore = async move {
+        let directory = DataDirectory::claim(&*host.disk, &config.data_directory).await;
+        let directory = directory.map_err(|error| error.to_string())?;
+        restore_if_requested(&config, &host, &directory, &config.advertised(config.listen)?).await
+    };
+    restore.boxed()
+}
 
 /// Fills the data directory from the backup that the configuration names, if it names one. Does nothing in a directory that was
 /// filled before. The other servers reach this one at `address`. Nothing is changed before everything was checked.
@@ -55,7 +78,7 @@ pub(crate) async fn restore_if_requested(
             );
             return Ok(());
         }
-        let is_empty = directory.is_empty(&*host.disk);
+        let is_empty = directory.has_none(&*host.disk, is_server_data);
         if !is_empty.map_err(|error| format!("data directory {shown} cannot be read: {error}"))? {
             return Err(format!(
                 "--restore: data directory {shown} is not empty; move it away to begin with the backup, or leave out --restore to go on \
@@ -72,9 +95,15 @@ async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str
     let read = move || read(&reading, &settings, &files);
     let read = host.workers.run("backup-read", read).await;
     let (mut backup, given) = read.map_err(|error| error.to_string())??;
-    check_others(config, host, &backup, address).await?;
-    // With another keyring, nobody who has stolen the old one has power over the new cluster.
-    backup.keyring = given.or(backup.keyring.take());
+    if let Some(namespaces) = &from.rehearsal {
+        backup.state = rehearsal::begin(&backup.state, namespaces)?;
+        // The original's servers, agents and logins must not take this cluster for theirs.
+        backup.keyring = Some(Keyring::generate().map_err(|error| error.to_string())?);
+    } else {
+        check_others(config, host, &backup, address).await?;
+        // With another keyring, nobody who has stolen the old one has power over the new cluster.
+        backup.keyring = given.or(backup.keyring.take());
+    }
 
     let directory = &config.data_directory;
     let mut identity = ServerIdentity {
@@ -85,7 +114,10 @@ async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str
     fill(config, host, &identity, backup, address).await?;
     // Agents may still run pods that were created after the backup, and that their owners are about to replace. Without an answer
     // from the lost cluster, agents have stopped all fenced pods after this time (docs/design/fencing.md).
-    let pause = config.nodes.longest().lost_after;
+    let pause = match from.rehearsal {
+        Some(_) => Duration::ZERO,
+        None => config.nodes.longest().lost_after,
+    };
     tracing::info!(
         made_at = identity.backup_time,
         ?pause,
@@ -144,6 +176,14 @@ fn check_settings(config: &Config, address: &str) -> Result<(), String> {
             "--restore: only the first server of --servers begins with the backup, and that is {first}. Start this one without \
              --restore, and with the keyring of the first, so that it joins"
         ));
+    }
+    if config.servers.len() > 1
+        && config
+            .restore
+            .as_ref()
+            .is_some_and(|from| from.rehearsal.is_some())
+    {
+        return Err("--rehearsal: a rehearsal contacts no other server; leave out --servers".to_owned());
     }
     config.name.as_deref().map_or(Ok(()), check_name)
 }

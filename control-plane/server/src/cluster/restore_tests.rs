@@ -45,6 +45,7 @@ async fn back_up(network: TestNetwork, server: &str) -> SimulatedDisk {
 fn restore(name: &str, servers: &str) -> Config {
     Config {
         restore: Some(RestoreFrom {
+            rehearsal: None,
             backup: BACKUP.into(),
             key: KEY.into(),
         }),
@@ -131,6 +132,7 @@ async fn a_restore_that_cannot_be_meant_is_refused_before_anything_is_changed() 
     other_key.write(&disk, Path::new("/backups/other.key")).unwrap();
     let with_files = |backup: &str, key: &str| Config {
         restore: Some(RestoreFrom {
+            rehearsal: None,
             backup: backup.into(),
             key: key.into(),
         }),

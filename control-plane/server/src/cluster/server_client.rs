@@ -7,8 +7,10 @@ use std::time::Duration;
 use bosun_host::Network;
 use bosun_proto::api;
 use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_proto::log::BackupHead;
 use bosun_raft::server_channel;
 use bosun_raft::server_channel::error_text;
+use prost::Message as _;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
@@ -18,6 +20,9 @@ use crate::headers;
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a change of the membership may take: two entries must be committed, perhaps after an election.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long another server may take to encode its state.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a server could not join.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +113,19 @@ pub(crate) async fn data_keys(
         .await
         .map(|shared| shared.data_keys)
         .map_err(|status| error_text(&status))
+}
+
+/// Asks the server at `address` for the beginning of a backup, which has its keyring. Connects by TLS only.
+pub(crate) async fn backup_head(network: &Arc<dyn Network>, address: &str) -> Result<BackupHead, String> {
+    let mut client = client(&server_channel::encrypted(network), address)?;
+    let first = async {
+        let mut parts = client.backup(api::BackupRequest {}).await?.into_inner();
+        parts.message().await.map(Response::new)
+    };
+    let part = bounded(BACKUP_TIMEOUT, first)
+        .await
+        .map_err(|status| error_text(&status))?;
+    BackupHead::decode(part.unwrap_or_default().content).map_err(|error| error.to_string())
 }
 
 fn leader_named(status: &Status) -> Option<String> {

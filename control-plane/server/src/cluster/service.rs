@@ -196,6 +196,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<Self::BackupStream>, Status> {
         let (requester, _, _) = Requester::of_call(request)?;
         let parts = self.backups.make(&requester).await?;
+        let parts = parts.map(|content| Ok(api::BackupPart { content }));
         Ok(Response::new(stream::iter(parts).boxed()))
     }
 

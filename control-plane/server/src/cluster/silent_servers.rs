@@ -23,7 +23,7 @@ impl SilentServers {
                     tracing::info!(%server, "a server answers again");
                 }
             } else if self.0.insert(member.server_id) {
-                tracing::warn!(%server, "a server does not answer; start it again, or replace it if it is lost");
+                tracing::warn!(%server, "a server does not answer; start it again, correct its --advertise if its machine has a new address, or replace it if it is lost");
             }
         }
     }

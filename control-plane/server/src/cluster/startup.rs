@@ -36,6 +36,10 @@ const REFUSED_FOR_MAX: Duration = Duration::from_secs(5);
 /// How long other servers have to close their connections before this one serves as a member.
 const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Why a server waits that has lost its data, and may not form a new cluster.
+const WITHOUT_DATA: &str = "this server has lost its data, and no server of its cluster answers. Start one, or name one with `bosun cluster \
+                            join --control-plane ADDRESS`. If all are lost, use `bosun cluster init --restore`";
+
 /// A server that has no number yet, or does not know whether it may use its number.
 #[derive(Clone, Copy)]
 pub(crate) struct StartingServer<'a> {
@@ -86,7 +90,7 @@ pub(super) async fn determine_identity(server: &StartingServer<'_>) -> Result<Se
     if had_peers || holds_log(host, &raft_directory(directory)).await? {
         return Box::pin(replace_lost_identity(server)).await;
     }
-    let identity = if config.servers.iter().all(|server| server == address) {
+    let identity = if config.may_found && config.servers.iter().all(|server| server == address) {
         found_cluster(host, name, Stage::Forming)
     } else {
         let name = name.ok_or(
@@ -202,6 +206,8 @@ async fn join_or_found(
         name: name.to_owned(),
         address: address.to_owned(),
         servers: config.servers.clone(),
+        // Otherwise the first server of the list could take this one for new, and form a cluster.
+        has_damaged_log: !config.may_found,
         ..api::DescribeResponse::default()
     };
     let identity = find_place(config, host, data_keys, name, address);
@@ -248,6 +254,7 @@ async fn find_place(
     loop {
         let answers = ask_all(host, &config.servers, address).await;
         let why = match decide(name, address, &config.servers, &answers) {
+            FormationStep::Form | FormationStep::Wait(_) if !config.may_found => WITHOUT_DATA.to_owned(),
             FormationStep::Form => return Ok(found_cluster(host, Some(name.to_owned()), Stage::Forming)),
             FormationStep::Refuse(why) => return Err(why),
             FormationStep::Wait(why) => format!("waiting for {why}"),

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_controllers::notifications::{CENTRAL_NAMESPACE, outages, servers};
+use bosun_core::rehearsal;
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_host::Host;
 use bosun_proto::Kind;
@@ -33,10 +34,10 @@ const UNHEARD_MIN: Duration = Duration::from_secs(10);
 /// How often a write is decided again if the state has changed meanwhile.
 const DECISIONS_MAX: usize = 10;
 
-/// Runs until the caller drops it. Without a client, messages and pings stay here.
+/// Runs until the caller drops it. Without a client, and in a rehearsal, messages and pings stay here.
 pub(crate) async fn run(replica: &Replica, host: &Host, client: Option<&Arc<dyn WebhookClient>>) {
     let sending = async {
-        match client {
+        match client.filter(|_| !rehearsal::is_on(&replica.snapshot())) {
             Some(client) => send(replica, host, client).await,
             None => future::pending().await,
         }

@@ -1,8 +1,8 @@
 //! The archive: the whole output of ended containers in an object store, which is a folder that all servers share, or a
-//! bucket. Servers never delete anything there. The owner of the store decides how long to keep it.
+//! bucket. Servers never delete output there. The owner of the store decides how long to keep it.
 //!
 //! An object contains one run of one container. It is called `NAMESPACE/POD/UID/CONTAINER.RUN.log`, and each line
-//! begins with its time.
+//! begins with its time. The daily backups use such a store, too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,13 +69,32 @@ impl Archive {
     /// The reason why not, for people.
     pub(crate) async fn try_out(&self) -> Result<(), String> {
         let path = self.folder(&[ABOUT]);
-        match timeout(ARCHIVE_TIMEOUT, self.store.put(&path, ABOUT_TEXT.into())).await {
-            Ok(written) => written.map(drop).map_err(|error| reason(&error)),
-            Err(_) => Err(format!(
-                "it did not answer within {} s",
-                ARCHIVE_TIMEOUT.as_secs()
-            )),
-        }
+        within(ARCHIVE_TIMEOUT, self.store.put(&path, ABOUT_TEXT.into()))
+            .await
+            .map(drop)
+    }
+
+    /// Writes a file that is no output, such as a backup.
+    pub(crate) async fn put_file(&self, name: &str, content: Bytes) -> Result<(), String> {
+        let limit = WRITE_TIMEOUT + Duration::from_secs(content.len() as u64 / WRITE_BYTES_PER_SECOND_MIN);
+        within(limit, self.store.put(&self.folder(&[name]), content.into()))
+            .await
+            .map(drop)
+    }
+
+    /// The names of the files in the root folder.
+    pub(crate) async fn list_files(&self) -> Result<Vec<String>, String> {
+        let listed = within(WRITE_TIMEOUT, self.store.list_with_delimiter(Some(&self.root))).await?;
+        let names = listed
+            .objects
+            .iter()
+            .filter_map(|object| object.location.filename());
+        Ok(names.map(str::to_owned).collect())
+    }
+
+    /// Removes a file from the root folder.
+    pub(crate) async fn remove_file(&self, name: &str) -> Result<(), String> {
+        within(WRITE_TIMEOUT, self.store.delete(&self.folder(&[name]))).await
     }
 
     /// Writes output that is complete. Returns the indexes of those runs whose whole output the store still needs,
@@ -231,6 +250,16 @@ async fn read_in_time<T>(
 }
 
 /// The error with its causes. The first message only says that a request failed, the last one says why.
+async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = object_store::Result<T>>,
+) -> Result<T, String> {
+    match timeout(limit, request).await {
+        Ok(answer) => answer.map_err(|error| reason(&error)),
+        Err(_) => Err(format!("it did not answer within {} s", limit.as_secs())),
+    }
+}
+
 fn reason(error: &object_store::Error) -> String {
     with_causes(&error.to_string(), error)
 }

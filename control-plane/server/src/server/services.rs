@@ -9,6 +9,7 @@ use bosun_proto::api::cluster_server::ClusterServer;
 use bosun_proto::api::invitations_server::InvitationsServer;
 use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
+use bosun_proto::node::machine_setup_server::MachineSetupServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
 use http::Response;
 use tokio_util::sync::CancellationToken;
@@ -24,9 +25,12 @@ use crate::api::grpc::{InvitationsService, ObjectsService};
 use crate::api::interceptor::Intercepted;
 use crate::api::jobs::JobsService;
 use crate::api::operations::Api;
+use crate::api::rest::RestServer;
 use crate::api::web_sockets::StreamsByWebSocket;
 use crate::caller::{CallerRequest, deliver};
 use crate::cluster::backups::Backups;
+use crate::cluster::daily_backups::{BACKUPS_DIRECTORY, DailyBackupLoop};
+use crate::cluster::machine_setup::MachineSetupService;
 use crate::cluster::membership_loop::MembershipLoop;
 use crate::cluster::recovery::ServerRecovery;
 use crate::cluster::service::ClusterService;
@@ -128,6 +132,36 @@ pub(super) fn cluster(
         address: membership_loop.server.address.clone(),
         servers: membership_loop.servers.clone(),
     }
+}
+
+/// The service for `bosun cluster`.
+pub(super) fn machine_setup(
+    cluster: &ClusterService,
+    sessions: &Sessions,
+) -> MachineSetupServer<MachineSetupService> {
+    MachineSetupServer::new(MachineSetupService {
+        replica: cluster.replica.clone(),
+        registration: Registration::new(cluster.replica.clone(), cluster.host.clone()),
+        sessions: sessions.clone(),
+        backups: cluster.backups.clone(),
+    })
+}
+
+/// Begins to make daily backups whenever the settings ask for them. Their key is in the keyring, so a server without one makes none.
+pub(super) fn daily_backups(cluster: &ClusterService, config: &Config, rest: &RestServer) {
+    if cluster.data_keys.numbers().is_empty() {
+        return;
+    }
+    let backups = DailyBackupLoop {
+        replica: cluster.replica.clone(),
+        host: cluster.host.clone(),
+        backups: cluster.backups.clone(),
+        objects: rest.objects_service.clone(),
+        server_name: cluster.identity.name.clone(),
+        directory: config.data_directory.join(BACKUPS_DIRECTORY),
+        open_store: config.open_store,
+    };
+    bosun_host::spawn(backups.run(rest.end.clone()));
 }
 
 /// The service that lets people in, for a server with these keys.

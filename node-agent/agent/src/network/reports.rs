@@ -5,7 +5,7 @@ use bosun_network::relays::Plan;
 use bosun_network::selects;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::NodeCondition;
-use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION};
+use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION, TUNNEL_CONDITION};
 use bosun_proto::node::{EventReport, NetworkWarning};
 
 use super::daemon::Daemon;
@@ -128,7 +128,7 @@ fn conditions(
         ..NodeCondition::default()
     };
     if node.network.settings().is_none() {
-        return [NETWORK_CONDITION, CHECK_CONDITION]
+        return [NETWORK_CONDITION, CHECK_CONDITION, TUNNEL_CONDITION]
             .map(|kind| condition(kind, "Unknown", "Unused", ""))
             .into();
     }
@@ -158,7 +158,13 @@ fn conditions(
         Some(problem) => condition(CHECK_CONDITION, "False", &check.id, problem),
         None => condition(CHECK_CONDITION, "True", &check.id, "all nodes have answered"),
     });
-    [network].into_iter().chain(check).collect()
+    let tunnel = if status.is_cut_off {
+        let message = "no other node answers through the tunnel; open its UDP port, 7691 by default. `bosun network check` says more";
+        condition(TUNNEL_CONDITION, "True", "NoPeerAnswers", message)
+    } else {
+        condition(TUNNEL_CONDITION, "Unknown", "", "")
+    };
+    [network, tunnel].into_iter().chain(check).collect()
 }
 
 /// A warning for each policy that selects this pod in vain.

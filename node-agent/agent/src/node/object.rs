@@ -8,7 +8,8 @@ use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node_loss::{
-    CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES, WATCHDOG_ANNOTATION,
+    CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES, OUTDATED_SUPERVISOR_ANNOTATION,
+    WATCHDOG_ANNOTATION,
 };
 use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
@@ -209,11 +210,17 @@ pub(crate) fn node_object(
     let watchdog = machine
         .watchdog_time
         .map(|time| (WATCHDOG_ANNOTATION.to_owned(), time.as_secs().to_string()));
+    let supervisor = runtime.outdated_supervisor.clone();
+    let supervisor = supervisor.map(|version| (OUTDATED_SUPERVISOR_ANNOTATION.to_owned(), version));
     Node {
         metadata: Some(ObjectMeta {
             name: config.node_name.clone(),
             labels: labels.into(),
-            annotations: directory.chain(watchdog).collect::<BTreeMap<_, _>>().into(),
+            annotations: directory
+                .chain(watchdog)
+                .chain(supervisor)
+                .collect::<BTreeMap<_, _>>()
+                .into(),
             ..ObjectMeta::default()
         }),
         spec: Some(NodeSpec {

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bosun_host::Host;
+use bosun_host::{Disk, Host};
 use tokio::task::JoinSet;
 
 use super::known_servers::KnownServers;
@@ -40,6 +40,14 @@ pub(crate) fn keep(tasks: &mut JoinSet<()>, host: &Host, directory: &Path, serve
             }
         }
     });
+}
+
+/// The servers that the agent with this data directory has last heard of. Blocks.
+pub fn last_known_servers(disk: &dyn Disk, directory: &Path) -> Vec<String> {
+    let content = disk.read(&directory.join(FILE_NAME)).unwrap_or_default();
+    let text = String::from_utf8_lossy(&content);
+    let known = text.lines().nth(1).into_iter().flat_map(|line| line.split(','));
+    known.map(str::to_owned).collect()
 }
 
 /// Whether the file was written.

@@ -72,6 +72,9 @@ pub struct Status {
     /// The result of the latest probes.
     #[prost(message, optional, tag = "6")]
     pub check: Option<Check>,
+    /// No other node answers the regular probes.
+    #[prost(bool, tag = "7")]
+    pub is_cut_off: bool,
 }
 
 /// The result of probing all peers.

@@ -41,7 +41,7 @@ pub use self::interfaces::check_overlap;
 pub use self::locks::{Lock, claim_network};
 pub use self::messages::{Check, Request, SIGN_OF_LIFE, Setup, Status, frame};
 use self::name_server::NameServer;
-use self::probes::Probes;
+use self::probes::{Probes, TunnelWatch};
 use self::rules::Rules;
 use self::saved_records::SavedRecords;
 pub use self::saved_records::records_of_dead_daemon;
@@ -144,6 +144,7 @@ struct Daemon {
     tunnel: Option<Tunnel>,
     rules: Rules,
     probes: Probes,
+    tunnel_watch: TunnelWatch,
     /// Why the last repair has failed.
     repair_problem: Option<String>,
 }
@@ -179,6 +180,7 @@ impl Daemon {
         self.status.warnings = self.rules.warnings();
         if self.layout.is_some() {
             self.status.check = self.probes.follow(&view, &self.setup.node, self.status.mtu);
+            self.status.is_cut_off = self.tunnel_watch.is_cut_off(&view, &self.setup.node);
         }
     }
 

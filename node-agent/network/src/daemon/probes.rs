@@ -1,7 +1,7 @@
-//! Probes the other nodes through the tunnel, for `bosun network check`. Their name servers echo the probes.
+//! Probes the other nodes through the tunnel, for `bosun network check` and regularly. Their name servers echo the probes.
 
 use std::net::Ipv4Addr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bosun_proto::network::gateway;
 use futures::{StreamExt, stream};
@@ -22,6 +22,11 @@ const ATTEMPTS_MAX: usize = 12;
 const PEERS_AT_ONCE_MAX: usize = 128;
 /// The probes end after this many failures.
 const FAILURES_MAX: usize = 5;
+
+/// The time between the starts of two rounds of regular probes.
+const ROUND_INTERVAL: Duration = Duration::from_secs(15);
+/// After this many rounds without an answer, the node is cut off. A new node's peers may not know it during the first one.
+const SILENT_ROUNDS_MAX: u32 = 2;
 
 #[derive(Default)]
 pub(super) struct Probes {
@@ -65,6 +70,54 @@ impl Probes {
         }
         self.result.clone()
     }
+}
+
+/// Finds out by regular probes whether any other node answers. While one does, a round takes a single packet.
+#[derive(Default)]
+pub(super) struct TunnelWatch {
+    /// Ends with the peer that has answered.
+    round: JoinSet<Option<Ipv4Addr>>,
+    begun_at: Option<Instant>,
+    answering: Option<Ipv4Addr>,
+    silent_rounds: u32,
+}
+
+impl TunnelWatch {
+    /// Starts the next round if it is due.
+    pub(super) fn is_cut_off(&mut self, view: &View, own_node: &str) -> bool {
+        if let Some(Ok(answering)) = self.round.try_join_next() {
+            self.answering = answering;
+            self.silent_rounds = answering.map_or(self.silent_rounds.saturating_add(1), |_| 0);
+        }
+        if self.round.is_empty() && self.begun_at.is_none_or(|time| time.elapsed() >= ROUND_INTERVAL) {
+            self.begun_at = Some(Instant::now());
+            let others = view.peers().filter(|peer| peer.node != own_node);
+            let mut peers: Vec<Ipv4Addr> = others
+                .filter_map(|peer| view.pod_cidr(&peer.node).map(gateway))
+                .collect();
+            // Each node begins with its successor, so that no node gets the probes of all.
+            peers.sort_by_key(|peer| (Some(*peer) < view.pod_cidr(own_node).map(gateway), *peer));
+            if peers.is_empty() {
+                self.silent_rounds = 0;
+            } else {
+                self.round
+                    .spawn(first_answer(self.answering.unwrap_or(peers[0]), peers));
+            }
+        }
+        self.silent_rounds >= SILENT_ROUNDS_MAX
+    }
+}
+
+/// A peer that answers: `first`, or else any of `peers`.
+async fn first_answer(first: Ipv4Addr, peers: Vec<Ipv4Addr>) -> Option<Ipv4Addr> {
+    let answer = async |peer| is_echoed(peer, PROBE.len()).await.then_some(peer);
+    if let Some(peer) = answer(first).await {
+        return Some(peer);
+    }
+    let answers = stream::iter(peers)
+        .map(answer)
+        .buffer_unordered(PEERS_AT_ONCE_MAX);
+    answers.filter_map(std::future::ready).next().await
 }
 
 /// The response, if the datagram is a probe. It has the same size, and is no probe itself.

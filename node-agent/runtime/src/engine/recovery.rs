@@ -58,6 +58,7 @@ pub(super) async fn recover<E: Engine>(
     lease_enforcement::enforce(shared);
     compare(shared, listing).await;
     Ok(Recovery {
+        outdated_supervisor: None,
         version,
         has_images: true,
         builtin_images: None,

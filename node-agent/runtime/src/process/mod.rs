@@ -224,6 +224,7 @@ impl Runtime for ProcessRuntime {
         lease_enforcement::enforce(shared);
         bosun_host::spawn(name_mounts::keep(Arc::downgrade(shared)));
         Ok(Recovery {
+            outdated_supervisor: None,
             version: format!("process://{}", env!("CARGO_PKG_VERSION")),
             has_images: false,
             builtin_images: None,

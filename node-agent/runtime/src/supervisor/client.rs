@@ -24,9 +24,9 @@ use super::message_stream::MessageStream;
 use super::pod_images::{PodImages, entrypoint};
 use super::shared::{Lifetime, RequestedContainer, Shared};
 use super::{
-    ABILITIES, COPIES, IMAGES, LASTING_MARKS, NETWORK_NAMESPACES, OTHER_BYTES, PAUSES, POD_FIELDS,
-    SYSCTLS_AND_TARGETS, copy, health, image_support, logs, messages, network_namespace, prepare, session,
-    streams, usage, watchdog,
+    COPIES, IMAGES, LASTING_MARKS, NETWORK_NAMESPACES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS,
+    copy, health, image_support, logs, messages, network_namespace, prepare, session, streams, usage,
+    watchdog,
 };
 use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
@@ -47,10 +47,10 @@ use crate::streams::{Exec, StreamRequest};
 const STOPPED_MAX: Duration = Duration::from_secs(2);
 /// The error of a command that an older supervisor would not understand.
 const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
-                         drain the node and restart its agent without --keep-pods, which replaces the supervisor";
+                         replace the supervisor as `bosun status` says";
 /// Why an older supervisor runs no images, copies no volumes, and lends no namespaces.
-const TOO_OLD: &str = "the supervisor of its containers is older than the agent; drain the node and restart its agent without \
-                         --keep-pods, which replaces the supervisor";
+const TOO_OLD: &str =
+    "the supervisor of its containers is older than the agent; replace the supervisor as `bosun status` says";
 
 /// The runtime of an agent whose containers are held by a supervisor. If the supervisor dies, requests are sent to the
 /// next one.
@@ -131,7 +131,7 @@ impl SupervisedRuntime {
         let ignored = if self.shared.abilities.load(Ordering::Relaxed) < SYSCTLS_AND_TARGETS {
             preparation
                 .sandbox
-                .drop_sysctls("the supervisor is older than the agent; restart the agent without --keep-pods")
+                .drop_sysctls("the supervisor is older than the agent; replace it as `bosun status` says")
         } else {
             None
         };
@@ -187,7 +187,7 @@ impl Runtime for SupervisedRuntime {
         }
         // Containers in an engine keep running without a supervisor. A new supervisor can only recover them if the
         // engine answers.
-        if connection.abilities < ABILITIES && shared.kind.answers(&shared.host, &shared.directory).await {
+        if connection.is_outdated() && shared.kind.answers(&shared.host, &shared.directory).await {
             tracing::info!(
                 supervisor = connection.pid,
                 "replacing a supervisor that is older than the agent"
@@ -209,6 +209,7 @@ impl Runtime for SupervisedRuntime {
         }
         let recovery = Recovery {
             version: connection.runtime.clone(),
+            outdated_supervisor: connection.is_outdated().then(|| connection.version.clone()),
             has_images: shared.kind.is_engine(),
             builtin_images: shared.kind.builtin_images(),
             mounts_volumes: connection.mounts_volumes,

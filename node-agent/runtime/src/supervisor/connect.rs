@@ -9,11 +9,12 @@ use std::time::Duration;
 use bosun_host::Host;
 use bosun_proto::supervisor::from_supervisor::Event;
 use bosun_proto::supervisor::{FromSupervisor, Hello, TakeOver, Welcome, hello};
+use rustix::fs::readlink;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
 use super::message_stream::MessageStream;
-use super::{ABILITIES_MIN, PROTOCOL, messages, pid_path, socket_path};
+use super::{ABILITIES, ABILITIES_MIN, PROTOCOL, messages, pid_path, socket_path};
 use crate::container::Inventory;
 use crate::error::RuntimeError;
 
@@ -34,6 +35,8 @@ pub(super) struct SupervisorConnection {
     pub(super) stream: MessageStream,
     /// The supervisor's process.
     pub(super) pid: i32,
+    /// The version of its program.
+    pub(super) version: String,
     /// Which features it supports.
     pub(super) abilities: u32,
     /// Name and version of what runs the containers.
@@ -49,6 +52,14 @@ pub(super) struct SupervisorConnection {
 }
 
 impl SupervisorConnection {
+    /// Whether the supervisor is from before an upgrade. An upgrade replaces the binary, which Linux then shows as deleted.
+    pub(super) fn is_outdated(&self) -> bool {
+        let binary = readlink(format!("/proc/{}/exe", self.pid), Vec::new());
+        self.abilities < ABILITIES
+            || self.version != env!("CARGO_PKG_VERSION")
+            || binary.is_ok_and(|path| path.as_bytes().ends_with(b" (deleted)"))
+    }
+
     /// Ends the supervisor, and nothing else.
     pub(super) async fn end(mut self) {
         let killed = Pid::from_raw(self.pid).map(|pid| kill_process(pid, Signal::KILL));
@@ -154,6 +165,7 @@ async fn greet(
                 return Ok(Ok(SupervisorConnection {
                     stream,
                     pid,
+                    version,
                     abilities,
                     runtime,
                     mounts_volumes,

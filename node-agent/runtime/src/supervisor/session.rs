@@ -275,7 +275,7 @@ async fn send(
         tracing::warn!(
             container = %messages::decode_id(start.id.clone()),
             "the supervisor is older than the agent and ignores hostAliases, mountPropagation and the groups of host processes; \
-             drain the node and restart its agent without --keep-pods, which replaces the supervisor"
+             replace the supervisor as `bosun status` says"
         );
     }
     put(stream, request);
@@ -313,18 +313,17 @@ fn obstacle(start: &StartContainer, kind: &RuntimeKind, abilities: u32) -> Optio
     } else if abilities < SYSCTLS_AND_TARGETS && start.target.is_some() {
         Some(
             "the supervisor of this node's containers is older than the agent and does not know targetContainerName; leave that \
-             out, or drain the node and restart its agent without --keep-pods, which replaces the supervisor",
+             out, or replace the supervisor as `bosun status` says",
         )
     } else if abilities < USER_NAMES && start.user.as_ref().is_some_and(|user| user.name.is_some()) {
         Some(
             "the supervisor of this node's containers is older than the agent and cannot combine runAsGroup with the name of the \
-             image's user; set runAsUser, or drain the node and restart its agent without --keep-pods, which replaces the supervisor",
+             image's user; set runAsUser, or replace the supervisor as `bosun status` says",
         )
     } else if abilities < OTHER_BYTES && !messages::are_utf8(start.command.iter().chain(values)) {
         Some(
             "the supervisor of this node's containers is older than the agent and supports only arguments and environment \
-             variables that are valid UTF-8; drain the node and restart its agent without --keep-pods, which replaces the \
-             supervisor",
+             variables that are valid UTF-8; replace the supervisor as `bosun status` says",
         )
     } else {
         None

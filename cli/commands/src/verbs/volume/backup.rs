@@ -161,6 +161,7 @@ impl<'a> Backup<'a> {
         let name = &args.claim;
         let claim = client.get_as::<PersistentVolumeClaim>(namespace, name).await?;
         let repository = Repository::open(client, namespace, name, &args.repository).await?;
+        repository.require_writable()?;
         if let Some(problem) = placement::unreachable_folder(client, namespace, name, &repository).await {
             bail!(problem);
         }

@@ -17,6 +17,8 @@ pub(super) struct Report {
     pub(super) lines: Vec<String>,
     #[serde(default)]
     pub(super) entry_format: u32,
+    #[serde(default)]
+    pub(super) is_rehearsal: bool,
 }
 
 impl Report {

@@ -1,12 +1,14 @@
 //! A restic repository as a Secret describes it, and the pods that use it.
 
 use super::cron_job::{StoredCronJob, short_digest};
-use super::pod_specs::{self, claim_source, mount, secret_source};
+use super::facts::Report;
+use super::pod_specs::{self, claim_source, mount, read_only_claim_source, secret_source};
 use crate::failure::UsageError;
 use crate::verbs::restricted_container;
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;
+use bosun_core::rehearsal::REPOSITORY_VOLUME;
 use bosun_core::volumes::backups::{DATA_VOLUME, set_variable};
 use bosun_proto::core_v1::{
     Container, EnvFromSource, LocalObjectReference, Namespace, PersistentVolumeClaim, Pod, PodSpec, Secret,
@@ -54,6 +56,8 @@ pub(super) struct Repository {
     pub(super) address_digest: String,
     pub(super) secret: String,
     has_ssh_config: bool,
+    /// A rehearsal only reads the repositories of its original.
+    is_read_only: bool,
     /// The image and the security context of restic's container.
     container: Container,
 }
@@ -103,8 +107,20 @@ impl Repository {
             address_digest: short_digest(secret.data[ADDRESS_KEY].trim_ascii_end()),
             secret: name.to_owned(),
             has_ssh_config: secret.data.contains_key(SSH_KEY),
+            is_read_only: Report::of(client, namespace)
+                .await
+                .is_ok_and(|report| report.is_rehearsal),
             container,
         })
+    }
+
+    /// Fails unless this cluster may change the repository.
+    pub(super) fn require_writable(&self) -> Result<()> {
+        ensure!(
+            !self.is_read_only,
+            "this cluster is a rehearsal, which only reads the repositories of its original"
+        );
+        Ok(())
     }
 
     /// The spec of a pod that runs a command in restic's image. `data` is the source of a volume for [`DATA_PATH`].
@@ -143,8 +159,16 @@ impl Repository {
                 secret_source(&self.secret, Some(0o400)),
             );
         }
+        if self.is_read_only {
+            set_variable(&mut spec.containers[0], "BOSUN_READ_ONLY", "true");
+        }
         if let Location::Folder { claim, path } = &self.location {
-            mount(&mut spec, "repository", path, claim_source(claim));
+            let source = if self.is_read_only {
+                read_only_claim_source
+            } else {
+                claim_source
+            };
+            mount(&mut spec, REPOSITORY_VOLUME, path, source(claim));
             set_variable(&mut spec.containers[0], "BOSUN_MOUNTED_FOLDER", path);
         }
         spec

@@ -49,6 +49,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = &context.client()?;
     let claim = args.claim.as_deref().unwrap_or_default();
     let repository = Repository::open(client, context.namespace(), claim, &args.repository).await?;
+    repository.require_writable()?;
     let mut words = command("open_repository\ninterruptible restic \"$@\"\n");
     words.push("restic".into());
     // Kubernetes would replace $(NAME) in a command.

@@ -19,7 +19,7 @@ else
     set -- "$snapshot:/data" --target /data
 fi
 # The lock keeps a backup from pruning the blocks that are about to be read.
-if with_lock cat config >/dev/null; then
+if [ -z "${BOSUN_READ_ONLY:-}" ] && with_lock cat config >/dev/null; then
     lock=--retry-lock=24h
 else
     echo 'Cannot lock the repository, perhaps because it is read-only. A backup that prunes it meanwhile can fail this restore.' >&2

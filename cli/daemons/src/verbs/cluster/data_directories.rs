@@ -4,6 +4,7 @@ use super::role::Role;
 use super::settings::{AGENT_FILE, SERVER_FILE, ServiceState};
 use crate::setup::node_key;
 use anyhow::{Context as _, Result, ensure};
+use bosun_control_plane::{RETIRED_PREFIX, StoredServer};
 use bosun_host::Disk;
 use bosun_identity::{AuthorityDigest, Keyring};
 use std::io;
@@ -17,11 +18,18 @@ const SERVER_DIRECTORY: &str = "/var/lib/bosun/server";
 /// systemd moves the directory of a service with `DynamicUser=` here, and leaves a link. Either may have been removed without the other.
 const PRIVATE_SERVER_DIRECTORY: &str = "/var/lib/private/bosun/server";
 
+/// The directory of volumes, in that of the agent.
+const VOLUMES: &str = "persistent-volumes";
+
 /// The data directories of both services, with their settings.
 #[derive(Debug)]
 pub(super) struct DataDirectories {
     pub(super) server: DataDirectory,
     pub(super) agent: DataDirectory,
+    /// The addresses of the servers that the agent knows, the latest first.
+    pub(super) known_servers: Vec<String>,
+    /// How many directories of volumes the agent's directory has.
+    pub(super) volumes: usize,
 }
 
 /// The data directory of one service.
@@ -30,17 +38,29 @@ pub(super) struct DataDirectory {
     pub(super) path: PathBuf,
     /// The cluster to which it belongs. `None` if it is new, or has no keys.
     pub(super) authority: Option<AuthorityDigest>,
-    /// Only the directory of a server has the id of its cluster.
-    cluster_id: Option<String>,
+    /// Only the directory of a server has these two.
+    pub(super) keyring: Option<Keyring>,
+    pub(super) stored: Option<StoredServer>,
     pub(super) service: ServiceState,
 }
 
 impl DataDirectories {
     /// Reads both directories. Changes nothing.
     pub(super) fn inspect(disk: &dyn Disk) -> Result<Self> {
+        let agent = Path::new(AGENT_DIRECTORY);
+        let mut known_servers = bosun_node_agent::last_known_servers(disk, agent);
+        let invited = node_key::stored_cluster(disk, agent)?.map(|(_, servers)| servers);
+        for server in invited.into_iter().flatten() {
+            if !known_servers.contains(&server) {
+                known_servers.push(server);
+            }
+        }
+        let volumes = names(disk, agent.join(VOLUMES))?.unwrap_or_default();
         Ok(Self {
             server: server_directory(disk)?,
             agent: agent_directory(disk)?,
+            known_servers,
+            volumes: volumes.iter().filter(|name| !name.starts_with('.')).count(),
         })
     }
 
@@ -49,19 +69,35 @@ impl DataDirectories {
         self.server.path.join("keyring")
     }
 
-    /// Fails if a directory belongs to another cluster than the one that the machine shall be part of.
+    /// The cluster to which the machine belongs, by any of its files.
+    pub(super) fn authority(&self) -> Option<AuthorityDigest> {
+        self.server
+            .authority
+            .or(self.agent.authority)
+            .or(self.server.service.member_of())
+    }
+
+    /// Fails if the machine belongs to another cluster than the one that it shall be part of.
     pub(super) fn require_own(&self, role: &Role) -> Result<()> {
-        let own = match role.authority() {
-            Some(authority) => Some(authority),
-            // A keyring is the work of an earlier `init` only if the settings, which are written first, are those of a first server.
-            None => self
-                .server
-                .authority
-                .filter(|_| self.server.service.is_first_server()),
-        };
+        let service = &self.server.service;
+        // A keyring alone is the work of an earlier `init` only if the settings, which are written first, are those of a first server.
+        let is_set_up = service.is_first_server() || (service.has_data && !service.settings.is_empty());
+        let own = role.authority().or(self.server.authority.filter(|_| is_set_up));
+        let could_found = matches!(role, Role::OwnServer(_)) && role.restore().is_none();
+        ensure!(
+            !could_found
+                || service.has_data
+                || service
+                    .member_of()
+                    .is_none_or(|recorded| Some(recorded) == role.authority()),
+            "{SERVER_FILE} says that this machine belongs to a cluster, but its server has no data. Nothing was changed. If another server is \
+             left, pipe its keyring into `bosun cluster join --control-plane ADDRESS`. Otherwise use `bosun cluster init --restore FILE`. For \
+             a new, empty cluster, first run `bosun cluster leave --without-cluster`"
+        );
+        let is_restoring = role.restore().is_some_and(|restore| restore.has_begun(self));
         let is_foreign = |directory: &&DataDirectory| match directory.authority {
             Some(authority) => Some(authority) != own,
-            None => directory.service.has_data,
+            None => directory.service.has_data && !is_restoring,
         };
         let foreign = [&self.server, &self.agent].into_iter().filter(is_foreign);
         let paths: Vec<_> = foreign
@@ -69,9 +105,10 @@ impl DataDirectories {
             .collect();
         ensure!(
             paths.is_empty(),
-            "this machine has the data of another cluster in {}. Nothing was changed. If you have restored a backup there, go on with \"Restore \
-             a backup\" in docs/operate/operations.md. If that data is no longer needed here, run `systemctl disable bosun-server bosun-agent`, \
-             reboot, and move away that data and its file in /etc/bosun",
+            "this machine has the data of another cluster in {}, and that cluster may be running. Nothing was changed. If the keyring or the \
+             invitation comes from a machine that was installed again, `init` has started a second, empty cluster there. Then run `bosun \
+             cluster leave --without-cluster` on that machine, and join it to this one with --replace. To move this machine to another \
+             cluster instead, first run `bosun cluster leave` here",
             paths.join(" and ")
         );
         Ok(())
@@ -79,17 +116,27 @@ impl DataDirectories {
 }
 
 impl DataDirectory {
-    /// Fails if the server's data is from before a restore or a recovery, both of which keep the keyring. With two such servers, the old
-    /// cluster would run again beside the new one.
-    pub(super) fn require_cluster_id(&self, cluster_id: &str) -> Result<()> {
-        ensure!(
-            self.cluster_id.as_ref().is_none_or(|stored| stored == cluster_id),
-            "this machine's server has data from before a restore or a recovery. Nothing was changed. Run `systemctl stop bosun-server`, move {} \
-             away, and run this command again",
-            self.path.display()
-        );
-        Ok(())
+    /// Whether the server cannot be part of the cluster with this id: it was removed, or is from before a restore or a recovery, both of which
+    /// keep the keyring. With two such servers, the old cluster would run again beside the new one.
+    pub(super) fn is_obsolete(&self, cluster_id: &str) -> bool {
+        self.stored
+            .as_ref()
+            .is_some_and(|stored| stored.is_removed || stored.cluster_id != cluster_id)
     }
+
+    /// The directory as it is once its data was set aside.
+    pub(super) fn forget_data(&mut self) {
+        self.authority = None;
+        self.keyring = None;
+        self.stored = None;
+        self.service.has_data = false;
+    }
+}
+
+/// Whether an entry of the agent's directory ties the machine to a cluster. `lost+found` is on every new ext4 disk, and `cluster.new` is left
+/// by an interrupted run.
+pub(super) fn is_agent_data(name: &str) -> bool {
+    !["lost+found", "cluster.new", VOLUMES].contains(&name) && !name.starts_with(RETIRED_PREFIX)
 }
 
 fn server_directory(disk: &dyn Disk) -> Result<DataDirectory> {
@@ -105,8 +152,9 @@ fn server_directory(disk: &dyn Disk) -> Result<DataDirectory> {
     let keyring = Keyring::read(disk, &Path::new(path).join("keyring"))?;
     Ok(DataDirectory {
         path: path.into(),
-        authority: keyring.map(|keyring| keyring.authority.digest()),
-        cluster_id: bosun_control_plane::stored_cluster_id(disk, Path::new(path))?,
+        authority: keyring.as_ref().map(|keyring| keyring.authority.digest()),
+        keyring,
+        stored: StoredServer::read(disk, Path::new(path))?,
         service: ServiceState {
             has_data: names.iter().any(|name| name == "identity" || name == "raft"),
             settings: read_settings(disk, SERVER_FILE)?,
@@ -116,26 +164,25 @@ fn server_directory(disk: &dyn Disk) -> Result<DataDirectory> {
 
 fn agent_directory(disk: &dyn Disk) -> Result<DataDirectory> {
     let names = names(disk, AGENT_DIRECTORY)?.unwrap_or_default();
-    // The first is on every new ext4 disk, and the second is left by an interrupted run.
-    let is_data = |name: &String| name != "lost+found" && name != "cluster.new";
     Ok(DataDirectory {
         path: AGENT_DIRECTORY.into(),
         authority: node_key::stored_cluster(disk, Path::new(AGENT_DIRECTORY))?
             .map(|(authority, _)| authority),
-        cluster_id: None,
+        keyring: None,
+        stored: None,
         service: ServiceState {
-            has_data: names.iter().any(is_data),
+            has_data: names.iter().any(|name| is_agent_data(name)),
             settings: read_settings(disk, AGENT_FILE)?,
         },
     })
 }
 
 /// `None` if there is no such directory.
-fn names(disk: &dyn Disk, directory: &str) -> Result<Option<Vec<String>>> {
-    match disk.list(Path::new(directory)) {
+pub(super) fn names(disk: &dyn Disk, directory: impl AsRef<Path>) -> Result<Option<Vec<String>>> {
+    match disk.list(directory.as_ref()) {
         Ok(names) => Ok(Some(names)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot read {directory}")),
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", directory.as_ref().display())),
     }
 }
 
@@ -151,7 +198,6 @@ fn read_settings(disk: &dyn Disk, path: &str) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bosun_core::network::RangeSettings;
     use bosun_host::Host;
     use bosun_host_testing::SimulatedDisk;
     use bosun_identity::{InvitationText, Secret};
@@ -184,6 +230,29 @@ mod tests {
             match word {
                 "first" => put(SERVER_FILE.into(), "BOSUN_SERVER_OPTIONS=--name a"),
                 "further" => put(SERVER_FILE.into(), "BOSUN_SERVER_OPTIONS=--name a --servers b:1"),
+                "member" => put(
+                    SERVER_FILE.into(),
+                    &format!(
+                        "BOSUN_SERVER_OPTIONS=--name a\nBOSUN_MEMBER_OF={}",
+                        ours.authority.digest()
+                    ),
+                ),
+                "advertising" => put(
+                    SERVER_FILE.into(),
+                    "BOSUN_SERVER_OPTIONS=--name a --advertise a:1",
+                ),
+                "listing" => put(
+                    SERVER_FILE.into(),
+                    "BOSUN_SERVER_OPTIONS=--advertise a:1 --servers a:1",
+                ),
+                "invited" => put(
+                    AGENT_FILE.into(),
+                    &format!(
+                        "BOSUN_INVITATION='bosun-node-1.{}.{}@a:1'",
+                        "a".repeat(40),
+                        ours.authority.digest()
+                    ),
+                ),
                 "our-keyring" => put_keyring(SERVER_DIRECTORY, ours),
                 "their-keyring" => put_keyring(SERVER_DIRECTORY, theirs),
                 "their-private-keyring" => put_keyring(PRIVATE_SERVER_DIRECTORY, theirs),
@@ -216,6 +285,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_first_server_that_has_had_a_cluster_gets_the_record() {
+        let keyring = Keyring::generate().unwrap();
+        for (words, expected) in [
+            ("advertising invited our-keyring identity", true),
+            ("advertising invited", true),
+            ("advertising invited our-keyring", false),
+            ("advertising our-keyring identity", false),
+            ("listing invited", false),
+            ("invited", false),
+        ] {
+            let directories = DataDirectories::inspect(&machine(words, &keyring, &keyring)).unwrap();
+            let found = super::super::settings::unrecorded_cluster(&directories);
+            assert_eq!(found, expected.then(|| keyring.authority.digest()), "{words}");
+        }
+    }
+
+    #[test]
     fn what_cannot_be_read_does_not_count_as_empty() {
         let (host, path) = (Host::system(), "/dev/null/unreadable");
         for error in [
@@ -230,16 +316,16 @@ mod tests {
     fn a_server_from_before_a_restore_is_not_started() {
         let keyring = Keyring::generate().unwrap();
         let server = |words| server_directory(&machine(words, &keyring, &keyring)).unwrap();
-        assert!(server("our-keyring").require_cluster_id("new").is_ok());
-        assert!(server("our-keyring identity").require_cluster_id("old").is_ok());
-        assert!(server("our-keyring identity").require_cluster_id("new").is_err());
+        assert!(!server("our-keyring").is_obsolete("new"));
+        assert!(!server("our-keyring identity").is_obsolete("old"));
+        assert!(server("our-keyring identity").is_obsolete("new"));
     }
 
     #[test]
     fn no_role_takes_the_data_of_another_cluster() {
         let (ours, theirs) = (Keyring::generate().unwrap(), Keyring::generate().unwrap());
         let roles = [
-            Role::FirstServer(RangeSettings::default()),
+            Role::OwnServer(Box::default()),
             Role::FurtherServer {
                 keyring: Box::new(ours.clone()),
                 servers: Vec::new(),
@@ -266,7 +352,12 @@ mod tests {
             ("their-private-keyring", "---"),
             ("first identity", "---"),
             ("raft", "---"),
-            ("persistent-volumes", "---"),
+            ("persistent-volumes old-1", "+++"),
+            ("journal", "---"),
+            ("further our-keyring identity our-node", "+++"),
+            ("member", "-++"),
+            ("member our-keyring", "-++"),
+            ("member our-keyring identity", "+++"),
         ] {
             let directories = DataDirectories::inspect(&machine(words, &ours, &theirs)).unwrap();
             let sign = |role| {

@@ -102,7 +102,7 @@ async fn taken_ports(
     clippy::disallowed_methods,
     reason = "the host has no UDP, and the question is about this very kernel"
 )]
-fn can_bind_udp(address: Ipv4Addr, port: u16) -> bool {
+pub(super) fn can_bind_udp(address: Ipv4Addr, port: u16) -> bool {
     UdpSocket::bind((address, port)).is_ok()
 }
 

@@ -1,6 +1,8 @@
 //! What a machine shall become, the secret that entitles it to that, and the clients that use the secret.
 
-use super::data_directories::AGENT_DIRECTORY;
+use super::data_directories::{AGENT_DIRECTORY, DataDirectories};
+use super::init::Init;
+use super::restore::Restore;
 use crate::setup::node_key;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bosun_client::{ApiError, Client};
@@ -10,7 +12,6 @@ use bosun_commands::failure::UsageError;
 use bosun_commands::options::ParsedInvitation;
 use bosun_commands::raw_terminal::RawTerminal;
 use bosun_commands::verbs::login;
-use bosun_core::network::RangeSettings;
 use bosun_host::Host;
 use bosun_identity::{
     AuthorityDigest, ClientKey, Fallback, InvitationText, Keyring, ServerTls, ServerTrust, TlsClient,
@@ -25,12 +26,13 @@ use std::sync::Arc;
 const KEYRING_BYTES_MAX: u64 = 1 << 20;
 /// Editors and shells of Windows put this before a text.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-const HOW_TO_PIPE: &str = "on a server, run `sudo cat /var/lib/bosun/server/keyring | ssh MACHINE sudo bosun cluster join --control-plane ADDRESS`";
+const HOW_TO_PIPE: &str = "on a server, run `sudo cat /var/lib/bosun/server/keyring | ssh MACHINE sudo bosun cluster join --control-plane \
+                           ADDRESS`. For `init --servers`, make one with `bosun keys new FILE`";
 
 /// What a machine shall become. Each has a node.
 pub(super) enum Role {
-    /// The first server of a new cluster with these ranges.
-    FirstServer(RangeSettings),
+    /// A server that begins a cluster, or has one already.
+    OwnServer(Box<Init>),
     /// Another server of the cluster that has this keyring, and servers at these addresses.
     FurtherServer {
         keyring: Box<Keyring>,
@@ -41,23 +43,40 @@ pub(super) enum Role {
 }
 
 impl Role {
-    /// Reads the keyring from standard input.
-    pub(super) fn further_server(context: &CommandContext, servers: Vec<String>) -> Result<Self> {
-        // A terminal would show the keyring, and may keep it.
-        if RawTerminal::is_there() {
-            bail!(UsageError::new(format!(
-                "--control-plane reads the cluster's keyring from a pipe or a file: {HOW_TO_PIPE}"
-            )));
+    /// The role that this machine has already, if it needs no secret from the user for that.
+    pub(super) async fn present(
+        context: &CommandContext,
+        directories: &DataDirectories,
+        name: &str,
+    ) -> Option<Self> {
+        if directories.server.service.has_data && directories.server.keyring.is_some() {
+            return Some(Self::OwnServer(Box::default()));
         }
-        // Below ssh, a forgotten pipe looks like a slow one.
-        context.terminal.note("Reading the keyring from standard input.");
-        let mut content = Vec::new();
-        let mut input = io::stdin().lock().take(KEYRING_BYTES_MAX);
-        input
-            .read_to_end(&mut content)
-            .context("cannot read the keyring from standard input")?;
-        let keyring = Box::new(decode_keyring(&content)?);
-        Ok(Self::FurtherServer { keyring, servers })
+        let invitation = InvitationText {
+            addresses: directories.known_servers.clone(),
+            ..directories.agent.service.invitation()?
+        };
+        own_node(context, invitation.authority, &invitation.addresses, name)
+            .await
+            .ok()??;
+        Some(Self::Node(invitation))
+    }
+
+    /// The backup with which the server begins, if it does.
+    pub(super) fn restore(&self) -> Option<&Restore> {
+        match self {
+            Self::OwnServer(init) => init.restore.as_ref(),
+            Self::FurtherServer { .. } | Self::Node(_) => None,
+        }
+    }
+
+    /// The keyring that the user has given.
+    pub(super) fn keyring(&self) -> Option<&Keyring> {
+        match self {
+            Self::OwnServer(init) => init.keyring.as_ref(),
+            Self::FurtherServer { keyring, .. } => Some(keyring),
+            Self::Node(_) => None,
+        }
     }
 
     /// Takes the invitation from the command line, the environment or standard input.
@@ -78,8 +97,10 @@ impl Role {
     /// What identifies the cluster. `None` for a new cluster.
     pub(super) fn authority(&self) -> Option<AuthorityDigest> {
         match self {
-            Self::FirstServer(_) => None,
-            Self::FurtherServer { keyring, .. } => Some(keyring.authority.digest()),
+            Self::OwnServer(_) | Self::FurtherServer { .. } => match self.restore() {
+                Some(restore) => restore.authority().filter(|_| !restore.is_rehearsal()),
+                None => Some(self.keyring()?.authority.digest()),
+            },
             Self::Node(invitation) => Some(invitation.authority),
         }
     }
@@ -87,7 +108,7 @@ impl Role {
     /// What proves that a new key was invited. Servers need no invitation.
     pub(super) fn proof(&self) -> Option<InvitationProof> {
         match self {
-            Self::FirstServer(_) | Self::FurtherServer { .. } => None,
+            Self::OwnServer(_) | Self::FurtherServer { .. } => None,
             Self::Node(invitation) => Some(node_key::proof(invitation)),
         }
     }
@@ -95,7 +116,7 @@ impl Role {
     /// A client with all that this role may do, for the servers that the user has named.
     pub(super) fn client(&self, context: &CommandContext) -> Result<Client> {
         match self {
-            Self::FirstServer(_) => self.client_of(context, &[DEFAULT_SERVER.to_owned()]),
+            Self::OwnServer(_) => self.client_of(context, &[DEFAULT_SERVER.to_owned()]),
             Self::FurtherServer { servers, .. } => self.client_of(context, servers),
             Self::Node(invitation) => self.client_of(context, &invitation.addresses),
         }
@@ -104,17 +125,8 @@ impl Role {
     /// A client for these servers. They answer root on loopback, and holders of the keyring from anywhere.
     pub(super) fn client_of(&self, context: &CommandContext, servers: &[String]) -> Result<Client> {
         match self {
-            Self::FirstServer(_) => context.client_of(servers),
-            Self::FurtherServer { keyring, .. } => {
-                let tls = ServerTls::new(keyring, 0, &[], &*context.host.workers)?;
-                let network =
-                    tls.network(Arc::clone(&context.host.network), Fallback::PlainTextOnLoopback)?;
-                let host = Host {
-                    network,
-                    ..context.host.clone()
-                };
-                Ok(Client::new(&host, servers)?)
-            }
+            Self::OwnServer(_) => context.client_of(servers),
+            Self::FurtherServer { keyring, .. } => keyring_client(context, keyring, servers),
             Self::Node(invitation) => agent_client(context, invitation.authority, servers),
         }
     }
@@ -146,14 +158,32 @@ pub(super) async fn require_own_node(
 ) -> Result<()> {
     ensure!(
         own_node(context, authority, servers, name).await?.is_some(),
-        "the cluster has a node \"{name}\" already: if its machine is gone or was set up again, run `bosun delete node {name}` on a server; if it \
-         is another machine, give this one another --node-name"
+        "the cluster has a node \"{name}\" already: if its machine is off for good or was set up again, add --replace to this \
+         command, or run `bosun delete node {name}` on a server; if it is another machine, give this one another --node-name"
     );
     Ok(())
 }
 
+/// A client that may do everything, from any machine.
+pub(super) fn keyring_client(
+    context: &CommandContext,
+    keyring: &Keyring,
+    servers: &[String],
+) -> Result<Client> {
+    let tls = ServerTls::new(keyring, 0, &[], &*context.host.workers)?;
+    let host = Host {
+        network: tls.network(Arc::clone(&context.host.network), Fallback::PlainTextOnLoopback)?,
+        ..context.host.clone()
+    };
+    Ok(Client::new(&host, servers)?)
+}
+
 /// A client with the key of this machine's agent, or with a key that no cluster knows if the agent has none yet.
-fn agent_client(context: &CommandContext, authority: AuthorityDigest, servers: &[String]) -> Result<Client> {
+pub(super) fn agent_client(
+    context: &CommandContext,
+    authority: AuthorityDigest,
+    servers: &[String],
+) -> Result<Client> {
     let key = match node_key::stored_key(&*context.host.disk, Path::new(AGENT_DIRECTORY))? {
         Some(key) => key,
         None => ClientKey::generate()?,
@@ -165,8 +195,26 @@ fn agent_client(context: &CommandContext, authority: AuthorityDigest, servers: &
     Ok(Client::new(&with_tls(&context.host, &tls)?, servers)?)
 }
 
+/// Reads the keyring from standard input.
+pub(super) fn read_keyring(context: &CommandContext) -> Result<Keyring> {
+    // A terminal would show the keyring, and may keep it.
+    if RawTerminal::is_there() {
+        bail!(UsageError::new(format!(
+            "a server reads the cluster's keyring from a pipe or a file: {HOW_TO_PIPE}"
+        )));
+    }
+    // Below ssh, a forgotten pipe looks like a slow one.
+    context.terminal.note("Reading the keyring from standard input.");
+    let mut content = Vec::new();
+    let mut input = io::stdin().lock().take(KEYRING_BYTES_MAX);
+    input
+        .read_to_end(&mut content)
+        .context("cannot read the keyring from standard input")?;
+    Ok(decode_keyring(&content)?)
+}
+
 /// No error repeats the content, because it may be a secret.
-fn decode_keyring(content: &[u8]) -> Result<Keyring, UsageError> {
+pub(super) fn decode_keyring(content: &[u8]) -> Result<Keyring, UsageError> {
     let content = content.strip_prefix(BYTE_ORDER_MARK).unwrap_or(content);
     if String::from_utf8_lossy(content).parse::<InvitationText>().is_ok() {
         return Err(UsageError::new(format!(
@@ -176,7 +224,7 @@ fn decode_keyring(content: &[u8]) -> Result<Keyring, UsageError> {
     }
     Keyring::decode(content, Path::new("-")).map_err(|_| {
         UsageError::new(format!(
-            "standard input has no complete keyring of this version of Bosun: {HOW_TO_PIPE}"
+            "the input is no complete keyring of this version of Bosun: {HOW_TO_PIPE}"
         ))
     })
 }

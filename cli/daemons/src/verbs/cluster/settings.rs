@@ -1,10 +1,13 @@
 //! The files in /etc/bosun from which the units take their options. Pure.
 //!
-//! People edit these files too, so their options stay, and only a service that has no data yet gets further ones.
+//! People edit these files too, so their options stay. Apart from addresses, only a service that has no data yet gets further ones.
 
 use super::data_directories::DataDirectories;
 use anyhow::{Result, bail, ensure};
+use bosun_commands::environment::MEMBER_OF;
+use bosun_control_plane::TimeoutSettings;
 use bosun_core::network::RangeSettings;
+use bosun_identity::{AuthorityDigest, InvitationText};
 use bosun_proto::network::TUNNEL_PORT;
 use std::net::Ipv4Addr;
 
@@ -21,7 +24,7 @@ pub(super) const SERVER_PORT: u16 = 7600;
 pub(super) struct Wanted {
     /// Of the node and the server.
     pub(super) name: String,
-    /// The node's address, if the user has given one.
+    /// The machine's address, if the user has given one. It replaces an earlier one.
     pub(super) address: Option<Ipv4Addr>,
     pub(super) allows_wider_routes: bool,
     /// `None` for a machine without a server.
@@ -32,9 +35,21 @@ pub(super) struct Wanted {
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) address: Ipv4Addr,
-    /// The servers that it joins. Empty for the first one.
-    pub(super) others: Vec<String>,
+    pub(super) peers: Peers,
     pub(super) ranges: RangeSettings,
+}
+
+/// How a server without data finds its cluster.
+#[derive(Debug)]
+pub(super) enum Peers {
+    /// It forms one alone.
+    Alone,
+    /// It begins with a backup.
+    Backup,
+    /// It joins these servers.
+    Join(Vec<String>),
+    /// It is one of these servers, which form a cluster unless they have one.
+    List(Vec<String>),
 }
 
 impl Server {
@@ -66,6 +81,60 @@ impl ServiceState {
         value_of(&self.settings, SERVER_OPTIONS)
             .is_some_and(|options| option_in(options, "--servers").is_none())
     }
+
+    /// The cluster to which a server with these settings belongs, even if it has lost its data.
+    pub(super) fn member_of(&self) -> Option<AuthorityDigest> {
+        value_of(&self.settings, MEMBER_OF)?.parse().ok()
+    }
+
+    /// The invitation of an agent with these settings.
+    pub(super) fn invitation(&self) -> Option<InvitationText> {
+        value_of(&self.settings, INVITATION)?.parse().ok()
+    }
+
+    /// The value of an option of either service.
+    pub(super) fn option(&self, option: &str) -> Option<&str> {
+        let options = value_of(&self.settings, SERVER_OPTIONS).or(value_of(&self.settings, AGENT_OPTIONS));
+        option_in(options?, option)
+    }
+
+    /// The times of a server with these settings that decide how long a restore waits.
+    pub(super) fn timeouts(&self) -> TimeoutSettings {
+        let span = |option| bosun_commands::duration::parse(self.option(option)?).ok();
+        TimeoutSettings {
+            heartbeat_interval: span("--heartbeat-interval"),
+            not_ready_after: span("--not-ready-after"),
+            lease: span("--lease"),
+            lost_after: span("--lost-after"),
+        }
+    }
+}
+
+/// The settings of a server that belongs to this cluster, and so never forms another one.
+pub(super) fn as_member(text: &str, authority: AuthorityDigest) -> String {
+    let authority = authority.to_string();
+    if value_of(text, MEMBER_OF) == Some(&authority) {
+        return text.to_owned();
+    }
+    with_variable(text, MEMBER_OF, &authority)
+}
+
+/// The cluster of a first server that 0.5.0 has set up, which wrote no [`MEMBER_OF`]. Its agent's invitation names the cluster.
+pub(super) fn unrecorded_cluster(stored: &DataDirectories) -> Option<AuthorityDigest> {
+    let server = &stored.server;
+    let is_by_hand = ["--servers", "--keys", "--restore"]
+        .iter()
+        .any(|option| server.service.option(option).is_some());
+    // By hand, people invite the nodes and copy the keyring before the server's first start.
+    let is_new = server.keyring.is_some() && !server.service.has_data;
+    if is_by_hand
+        || is_new
+        || server.service.option("--advertise").is_none()
+        || server.service.member_of().is_some()
+    {
+        return None;
+    }
+    Some(stored.agent.service.invitation()?.authority)
 }
 
 /// The texts that the files shall have. The agent's text gets its invitation later.
@@ -81,6 +150,8 @@ struct Options {
     variable: &'static str,
     /// The file may not say anything else.
     required: Vec<(&'static str, String)>,
+    /// These replace what the file says.
+    replacing: Vec<(&'static str, String)>,
     /// The file decides, if it has these options.
     defaults: Vec<(&'static str, String)>,
 }
@@ -88,16 +159,19 @@ struct Options {
 /// Fails if a file contradicts the command line.
 pub(super) fn files(wanted: &Wanted, stored: &DataDirectories) -> Result<Files> {
     let server = wanted.server.as_ref();
-    let server = server.map(|server| server_file(&wanted.name, server, &stored.server.service));
+    let server = server.map(|server| server_file(wanted, server, &stored.server.service));
     Ok(Files {
         server: server.transpose()?,
         agent: merge(&agent_options(wanted), &stored.agent.service)?,
     })
 }
 
-fn server_file(name: &str, server: &Server, stored: &ServiceState) -> Result<String> {
+fn server_file(wanted: &Wanted, server: &Server, stored: &ServiceState) -> Result<String> {
     let stored_options = value_of(&stored.settings, SERVER_OPTIONS).unwrap_or_default();
-    if server.others.is_empty() && option_in(stored_options, "--servers").is_some() {
+    if matches!(server.peers, Peers::Alone)
+        && !stored.has_data
+        && option_in(stored_options, "--servers").is_some()
+    {
         bail!(
             "{SERVER_FILE} has --servers, so this machine was meant to join another cluster; for a new cluster, remove that file"
         );
@@ -109,29 +183,37 @@ fn server_file(name: &str, server: &Server, stored: &ServiceState) -> Result<Str
     let ranges = ranges
         .into_iter()
         .filter_map(|(option, range)| Some((option, range?.to_string())));
-    let mut required = vec![("--name", name.to_owned()), ("--advertise", server.advertised())];
+    let mut required = vec![
+        ("--name", wanted.name.clone()),
+        ("--advertise", server.advertised()),
+    ];
     required.extend(ranges);
     // On 0.0.0.0, because root needs no key only at 127.0.0.1.
     required.push(("--listen", format!("0.0.0.0:{SERVER_PORT}")));
+    let mut replacing = Vec::from_iter(wanted.address.map(|_| ("--advertise", server.advertised())));
+    match &server.peers {
+        Peers::List(servers) => replacing.extend([
+            ("--advertise", server.advertised()),
+            ("--servers", servers.join(",")),
+        ]),
+        Peers::Join(servers) if !stored.has_data => replacing.push(("--servers", others(servers, server)?)),
+        Peers::Join(_) | Peers::Alone | Peers::Backup => {}
+    }
     let options = Options {
+        replacing,
         file: SERVER_FILE,
         variable: SERVER_OPTIONS,
         required,
         defaults: Vec::new(),
     };
-    let text = merge(&options, stored)?;
-    if stored.has_data || server.others.is_empty() {
-        return Ok(text);
-    }
-    with_current_servers(&text, server)
+    merge(&options, stored)
 }
 
-/// Replaces `--servers`. With no list or with an old one, an empty server could form a second cluster.
-fn with_current_servers(text: &str, server: &Server) -> Result<String> {
-    // A server that is not in its own list only joins. The cluster may still list this address, for a machine that was lost.
+/// The list for a server that only joins, because it is not in its own list. With no list or with an old one, it could form a second cluster.
+fn others(servers: &[String], server: &Server) -> Result<String> {
+    // The cluster may still list this address, for a machine that was lost.
     let own = server.advertised();
-    let others: Vec<&str> = server
-        .others
+    let others: Vec<&str> = servers
         .iter()
         .map(String::as_str)
         .filter(|other| *other != own)
@@ -140,20 +222,11 @@ fn with_current_servers(text: &str, server: &Server) -> Result<String> {
         !others.is_empty(),
         "the cluster's only server has the address {own}; give this machine another --address"
     );
-    let mut words = words_of(value_of(text, SERVER_OPTIONS).unwrap_or_default()).into_iter();
-    let before: Vec<&str> = words.by_ref().take_while(|word| *word != "--servers").collect();
-    let list = others.join(",");
-    let words: Vec<&str> = before
-        .into_iter()
-        .chain(["--servers", &list])
-        .chain(words.skip(1))
-        .collect();
-    Ok(with_variable(text, SERVER_OPTIONS, &words.join(" ")))
+    Ok(others.join(","))
 }
 
 fn agent_options(wanted: &Wanted) -> Options {
     let mut required = vec![("--node-name", wanted.name.clone())];
-    required.extend(wanted.address.map(|address| ("--address", address.to_string())));
     if wanted.allows_wider_routes {
         required.push(("--allow-wider-routes", String::new()));
     }
@@ -161,6 +234,7 @@ fn agent_options(wanted: &Wanted) -> Options {
         file: AGENT_FILE,
         variable: AGENT_OPTIONS,
         required,
+        replacing: Vec::from_iter(wanted.address.map(|address| ("--address", address.to_string()))),
         defaults: vec![("--runtime", "builtin".to_owned())],
     }
 }
@@ -173,7 +247,8 @@ fn merge(options: &Options, stored: &ServiceState) -> Result<String> {
         !present.ends_with('\\') && !present.starts_with(['"', '\'']),
         "{file} continues {variable} on another line; write its value on one line"
     );
-    for (option, value) in &options.required {
+    let is_replaced = |option: &str| options.replacing.iter().any(|(replaced, _)| *replaced == option);
+    for (option, value) in options.required.iter().filter(|(option, _)| !is_replaced(option)) {
         // The message has no other options, because they may have secrets.
         let difference = match option_in(present, option) {
             Some(other) if other != value => format!("has `{option} {other}`"),
@@ -186,17 +261,33 @@ fn merge(options: &Options, stored: &ServiceState) -> Result<String> {
         );
     }
     let all = options.required.iter().chain(&options.defaults);
-    let missing = all.filter(|(option, _)| option_in(present, option).is_none());
-    let missing: Vec<&str> = missing.flat_map(|(option, value)| [*option, value]).collect();
-    if stored.has_data || missing.is_empty() {
+    let missing = all.filter(|(option, _)| !stored.has_data && option_in(present, option).is_none());
+    let mut line = present.to_owned();
+    for (option, value) in missing.chain(&options.replacing) {
+        line = with_option(&line, option, value);
+    }
+    if line == present {
         return Ok(stored.settings.clone());
     }
-    let words: Vec<&str> = [present]
-        .into_iter()
-        .chain(missing)
-        .filter(|word| !word.is_empty())
-        .collect();
-    Ok(with_variable(&stored.settings, variable, &words.join(" ")))
+    Ok(with_variable(&stored.settings, variable, &line))
+}
+
+/// A line of options in which this one has this value.
+fn with_option(line: &str, option: &str, value: &str) -> String {
+    match option_in(line, option) {
+        Some(present) if present == value => line.to_owned(),
+        Some(_) => {
+            let mut words = words_of(line).into_iter();
+            let before: Vec<&str> = words.by_ref().take_while(|word| *word != option).collect();
+            let words: Vec<&str> = before
+                .into_iter()
+                .chain([option, value])
+                .chain(words.skip(1))
+                .collect();
+            words.join(" ")
+        }
+        None => format!("{line} {option} {value}").trim().to_owned(),
+    }
 }
 
 /// The value of an option in a line of options; empty for an option without one.

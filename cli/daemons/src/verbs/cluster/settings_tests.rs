@@ -24,10 +24,13 @@ fn used(settings: &str) -> ServiceState {
 fn server(others: &str, stored: ServiceState) -> Result<String> {
     let server = Server {
         address: Ipv4Addr::new(10, 0, 0, 1),
-        others: others.split_whitespace().map(str::to_owned).collect(),
+        peers: match others {
+            "" => Peers::Alone,
+            _ => Peers::Join(others.split_whitespace().map(str::to_owned).collect()),
+        },
         ranges: RangeSettings::default(),
     };
-    server_file("a", &server, &stored)
+    server_file(&node(), &server, &stored)
 }
 
 fn node() -> Wanted {
@@ -90,13 +93,42 @@ fn prepared_settings_are_completed() {
         ..node()
     };
     let text = agent(&wanted, fresh(prepared)).unwrap();
-    let options = "BOSUN_AGENT_OPTIONS=--label zone=a --node-name a --address 10.0.0.1 --allow-wider-routes --runtime builtin";
+    let options = "BOSUN_AGENT_OPTIONS=--label zone=a --node-name a --allow-wider-routes --runtime builtin --address 10.0.0.1";
     assert_eq!(
         text,
         format!("#BOSUN_AGENT_OPTIONS=x\nHTTPS_PROXY=p\n{options}\n")
     );
     assert_eq!(added_lines(prepared, &text), [options]);
     assert_eq!(agent(&wanted, used(&text)).unwrap(), text);
+}
+
+#[test]
+fn only_a_given_address_moves_a_machine() {
+    let wanted = Wanted {
+        address: Some(Ipv4Addr::new(10, 0, 0, 9)),
+        ..node()
+    };
+    let moved = |peers| Server {
+        address: Ipv4Addr::new(10, 0, 0, 9),
+        peers,
+        ranges: RangeSettings::default(),
+    };
+    let text = server_file(&wanted, &moved(Peers::Alone), &used(FURTHER)).unwrap();
+    assert_eq!(text, FURTHER.replace("10.0.0.1", "10.0.0.9"));
+    assert!(server_file(&node(), &moved(Peers::Alone), &used(FURTHER)).is_err());
+    let list = Peers::List(vec!["10.0.0.9:7600".into(), "d:1".into()]);
+    let text = server_file(&node(), &moved(list), &used(FURTHER)).unwrap();
+    assert_eq!(
+        text,
+        FURTHER
+            .replace("10.0.0.1", "10.0.0.9")
+            .replace("b:1,c:1", "10.0.0.9:7600,d:1")
+    );
+    let old = "BOSUN_AGENT_OPTIONS=--address=10.0.0.1 --node-name a\n";
+    assert_eq!(
+        agent(&wanted, used(old)).unwrap(),
+        "BOSUN_AGENT_OPTIONS=--address 10.0.0.9 --node-name a\n"
+    );
 }
 
 #[test]
@@ -112,18 +144,18 @@ fn the_tunnel_has_the_port_of_the_settings() {
 fn the_ranges_of_a_new_cluster_are_passed_on() {
     let server = Server {
         address: Ipv4Addr::new(10, 0, 0, 1),
-        others: Vec::new(),
+        peers: Peers::Alone,
         ranges: RangeSettings {
             pods: "172.20.0.0/16".parse().ok(),
             services: "172.21.0.0/16".parse().ok(),
         },
     };
-    let text = server_file("a", &server, &fresh("")).unwrap();
+    let text = server_file(&node(), &server, &fresh("")).unwrap();
     assert!(
         text.contains(" --pod-cidr 172.20.0.0/16 --service-cidr 172.21.0.0/16 "),
         "{text}"
     );
-    assert!(server_file("a", &server, &used(FIRST)).is_err());
+    assert!(server_file(&node(), &server, &used(FIRST)).is_err());
 }
 
 #[test]

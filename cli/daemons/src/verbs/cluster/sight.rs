@@ -1,11 +1,11 @@
 //! What a machine learns about its cluster before it changes anything.
 
-use super::data_directories::DataDirectory;
 use super::role::{Role, explain, require_own_node};
 use anyhow::{Result, ensure};
 use bosun_commands::command_context::CommandContext;
 use bosun_commands::failure::UsageError;
 use bosun_proto::network::Ranges;
+use bosun_proto::node::CheckNodeRequest;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -19,32 +19,37 @@ pub(super) struct Sight {
     pub(super) servers: Vec<String>,
     /// Those of them that do not answer this machine.
     pub(super) silent_servers: Vec<String>,
+    /// The id of the cluster that a further server joins.
+    pub(super) cluster_id: Option<String>,
     pub(super) ranges: Ranges,
     /// How far this machine's clock is ahead of the servers' clock.
     pub(super) clock_ahead_seconds: i64,
 }
 
-/// Fails unless the servers answer, and would let in this machine under this name. `server` is the directory of the machine's own server.
-pub(super) async fn look(
-    context: &CommandContext,
-    role: &Role,
-    name: &str,
-    server: &DataDirectory,
-) -> Result<Sight> {
-    if let Role::FirstServer(ranges) = role {
+/// Fails unless the servers answer, and would let in this machine under the name in `request`.
+pub(super) async fn look(context: &CommandContext, role: &Role, request: &CheckNodeRequest) -> Result<Sight> {
+    if let Role::OwnServer(init) = role {
+        let restored = init
+            .restore
+            .as_ref()
+            .and_then(|restore| restore.backup.state().ranges());
         return Ok(Sight {
             servers: Vec::new(),
             silent_servers: Vec::new(),
-            ranges: ranges.for_new_cluster().map_err(UsageError::new)?,
+            cluster_id: None,
+            ranges: restored
+                .map_or_else(|| init.ranges.for_new_cluster(), Ok)
+                .map_err(UsageError::new)?,
             clock_ahead_seconds: 0,
         });
     }
     let client = role.client(context)?;
-    let cluster = client.check_node(name, role.proof()).await.map_err(explain)?;
+    let cluster = client.check_node_with(request.clone()).await.map_err(explain)?;
     let clock_ahead_seconds = (context.now().as_millis() - cluster.now_ms) / 1000;
-    let silent_servers = silent_servers(context, role, name, &cluster.servers).await;
+    let silent_servers = silent_servers(context, role, request, &cluster.servers).await;
+    let mut cluster_id = None;
     if let Role::FurtherServer { keyring, servers } = role {
-        server.require_cluster_id(&client.server_state().await?.cluster_id)?;
+        cluster_id = Some(client.server_state().await?.cluster_id);
         ensure!(
             silent_servers.len() < cluster.servers.len(),
             "the servers call themselves {}, and this machine reaches none of them there. Give each server an address that the others reach, \
@@ -52,14 +57,15 @@ pub(super) async fn look(
             cluster.servers.join(", ")
         );
         // With an invitation, the servers check the name.
-        if cluster.node.is_some() {
-            require_own_node(context, keyring.authority.digest(), servers, name).await?;
+        if cluster.node.is_some() && !request.replace {
+            require_own_node(context, keyring.authority.digest(), servers, &request.node_name).await?;
         }
     }
     Ok(Sight {
         ranges: Ranges::parse(&cluster.pod_cidr, &cluster.service_cidr).unwrap_or(Ranges::DEFAULT),
         servers: cluster.servers,
         silent_servers,
+        cluster_id,
         clock_ahead_seconds,
     })
 }
@@ -67,13 +73,13 @@ pub(super) async fn look(
 async fn silent_servers(
     context: &CommandContext,
     role: &Role,
-    name: &str,
+    request: &CheckNodeRequest,
     servers: &[String],
 ) -> Vec<String> {
     let if_silent = async |server: &String| {
         let asking = async {
             let client = role.client_of(context, std::slice::from_ref(server))?;
-            anyhow::Ok(client.check_node(name, role.proof()).await?)
+            anyhow::Ok(client.check_node_with(request.clone()).await?)
         };
         let has_answered = matches!(timeout(ANSWER_MAX, asking).await, Ok(Ok(_)));
         (!has_answered).then(|| server.clone())

@@ -1,13 +1,13 @@
 //! What `bosun cluster` says at its end: whether the cluster survives the loss of a machine, and how to go on. Pure.
 
-use super::settings::Wanted;
+use super::settings::{Peers, Wanted};
 use bosun_proto::node::CheckNodeResponse;
 
 /// The text for a machine whose node is Ready.
 pub(super) fn of(wanted: &Wanted, cluster: &CheckNodeResponse) -> String {
     let outcome = format!("The node {} is Ready.\n{}", wanted.name, survival(cluster));
     match &wanted.server {
-        Some(server) if server.others.is_empty() => {
+        Some(server) if matches!(server.peers, Peers::Alone) => {
             format!("{outcome}\n\n{}", next_steps(&server.advertised()))
         }
         Some(_) | None => outcome,
@@ -57,14 +57,14 @@ mod tests {
 
     #[test]
     fn only_the_first_server_prints_the_command_for_the_others() {
-        let server = |others| Server {
+        let server = |peers| Server {
             address: Ipv4Addr::new(10, 0, 0, 1),
-            others,
+            peers,
             ranges: RangeSettings::default(),
         };
         for (server, expected) in [
-            (Some(server(Vec::new())), true),
-            (Some(server(vec!["b:1".to_owned()])), false),
+            (Some(server(Peers::Alone)), true),
+            (Some(server(Peers::Join(vec!["b:1".to_owned()]))), false),
             (None, false),
         ] {
             let wanted = Wanted {

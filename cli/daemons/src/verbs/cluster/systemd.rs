@@ -11,6 +11,9 @@ use tokio::time::timeout;
 
 pub(super) const SERVER_UNIT: &str = "bosun-server";
 pub(super) const AGENT_UNIT: &str = "bosun-agent";
+pub(super) const BACKUP_TIMER: &str = "bosun-backup.timer";
+/// The transient unit in which `init` waits for the other servers.
+pub(super) const INIT_UNIT: &str = "bosun-init";
 /// The units for a program that came without a package, where the tarball would put them.
 pub(super) const UNIT_FILES: [(&str, &str); 2] = [
     (
@@ -47,6 +50,32 @@ pub(super) async fn has_units() -> bool {
 
 pub(super) async fn is_active(unit: &str) -> bool {
     succeeds("systemctl", &["is-active", unit]).await
+}
+
+/// Stops the unit, if there is one.
+pub(super) async fn stop(unit: &str) -> Result<()> {
+    if succeeds("systemctl", &["cat", unit]).await {
+        run("systemctl", &["stop", unit]).await?;
+    }
+    Ok(())
+}
+
+/// The same, and the unit does not start at the next boot.
+pub(super) async fn disable(unit: &str) -> Result<()> {
+    if succeeds("systemctl", &["cat", unit]).await {
+        run("systemctl", &["disable", "--now", unit]).await?;
+    }
+    Ok(())
+}
+
+/// Runs the command of this process again as [`INIT_UNIT`].
+#[expect(clippy::disallowed_methods, reason = "the unit needs this very binary")]
+pub(super) async fn repeat_in_background() -> Result<()> {
+    let program = std::env::current_exe()?.to_string_lossy().into_owned();
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let mut arguments = vec!["--collect", "--unit", INIT_UNIT, &program];
+    arguments.extend(words.iter().map(String::as_str).chain(["--in-background"]));
+    run("systemd-run", &arguments).await.map(drop)
 }
 
 /// False also if systemd cannot tell.

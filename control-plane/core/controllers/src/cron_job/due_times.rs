@@ -44,7 +44,7 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     };
     let last_possible = clock_set_back::last_possible(context).into();
     let from = start_of_search(context, &schedule, &zone, last_possible);
-    if context.spec().suspend == Some(true) {
+    if context.spec().suspend == Some(true) || bosun_core::rehearsal::is_on(context.snapshot) {
         return;
     }
     let options = Options::of(context.settings);

@@ -192,7 +192,11 @@ pub(super) fn headline(problem: &Problem) -> String {
     let slash = if namespace.is_empty() { "" } else { "/" };
     if let Some((during, after)) = OutageKind::of(problem).map(OutageKind::words) {
         let words = if problem.end_time.is_none() { during } else { after };
-        return format!("{kind} {namespace}{slash}{name} {words}");
+        return match kind.as_str() {
+            // The namespace of the settings stands for the cluster.
+            "Namespace" => format!("The cluster {words}"),
+            _ => format!("{kind} {namespace}{slash}{name} {words}"),
+        };
     }
     let is_pipeline = problem.reason == PIPELINE_RUN;
     let (present, past) = match kind.as_str() {
@@ -227,6 +231,7 @@ pub(super) fn detail(problem: &Problem) -> String {
         ("Deployment", _) => format!("describe deployment {name} -n {namespace}"),
         ("Node", _) => format!("describe node {name}"),
         (SERVER, _) => "servers".to_owned(),
+        ("Namespace", _) => "status".to_owned(),
         ("Notification", _) => return format!("{message}. See the overview of the web page"),
         (kind, _) if OutageKind::of(problem).is_some() => {
             format!("describe {} {name} -n {namespace}", kind.to_lowercase())

@@ -11,18 +11,20 @@ pub(super) enum OutageKind {
     CannotStart,
     WaitsForNode,
     Degraded,
+    BackupOverdue,
     /// Stands for the outages that the list has no room for.
     Further,
 }
 
 impl OutageKind {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Down,
         Self::NodeUnhealthy,
         Self::ClaimLost,
         Self::CannotStart,
         Self::WaitsForNode,
         Self::Degraded,
+        Self::BackupOverdue,
         Self::Further,
     ];
 
@@ -40,6 +42,7 @@ impl OutageKind {
             Self::CannotStart => "WorkCannotStart",
             Self::WaitsForNode => "WorkWaitsForNode",
             Self::Degraded => "WorkloadDegraded",
+            Self::BackupOverdue => "ClusterBackupOverdue",
             Self::Further => "BosunFurtherOutages",
         }
     }
@@ -53,6 +56,7 @@ impl OutageKind {
             Self::CannotStart => ("cannot start", "is no longer blocked"),
             Self::WaitsForNode => ("waits for its node", "no longer waits for its node"),
             Self::Degraded => ("lacks replicas", "no longer lacks replicas"),
+            Self::BackupOverdue => ("has no recent backup", "has a recent backup again"),
             Self::Further => ("has more outages than it can list", "lists all outages again"),
         }
     }

@@ -1,7 +1,7 @@
 //! The conditions of a node that depend on its agent's heartbeats and reports.
 
 use bosun_proto::core_v1::{Node, NodeCondition};
-use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION};
+use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION, TUNNEL_CONDITION};
 use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::scalars::Time;
 use bosun_proto::volumes::VOLUMES_RELEASED;
@@ -61,7 +61,7 @@ pub fn set_pressure(node: &mut Node, said: &[NodeCondition], now: Time) {
 pub fn set_network(node: &mut Node, said: &[NodeCondition], now: Time) {
     for said in said
         .iter()
-        .filter(|said| [NETWORK_CONDITION, CHECK_CONDITION].contains(&said.r#type.as_str()))
+        .filter(|said| [NETWORK_CONDITION, CHECK_CONDITION, TUNNEL_CONDITION].contains(&said.r#type.as_str()))
     {
         if said.status == "Unknown" {
             remove(node, &said.r#type);

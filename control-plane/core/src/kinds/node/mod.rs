@@ -10,9 +10,11 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
+pub use bosun_proto::network::TUNNEL_CONDITION;
 use bosun_proto::network::{
     POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
 };
+pub use bosun_proto::node_loss::OUTDATED_SUPERVISOR_ANNOTATION;
 use bosun_proto::node_loss::{
     CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION,
 };
@@ -73,7 +75,11 @@ impl Rules for Node {
         metadata::keep_annotations(
             self.metadata_mut(),
             stored.metadata(),
-            &[extended_resources::OF_AGENT, WATCHDOG_ANNOTATION],
+            &[
+                extended_resources::OF_AGENT,
+                WATCHDOG_ANNOTATION,
+                OUTDATED_SUPERVISOR_ANNOTATION,
+            ],
         );
         extended_resources::follow_capacity(self, stored);
         if let Some(new) = self

@@ -63,6 +63,16 @@ pub fn declared_off() -> Taint {
     }
 }
 
+/// The node with the taint of [`declared_off`], unless it has one with that key.
+pub(crate) fn with_declared_off(stored: &Node) -> Node {
+    let mut node = stored.clone();
+    let taints = &mut node.spec.get_or_insert_default().taints;
+    if taints.iter().all(|taint| taint.key != OUT_OF_SERVICE) {
+        taints.push(declared_off());
+    }
+    node
+}
+
 /// Turns the taint of [`declared_off`] into one that declares nothing, and stays until the node has released its volumes.
 pub(crate) fn keep_until_released(node: &mut Node) {
     let taints = node.spec.iter_mut().flat_map(|spec| &mut spec.taints);

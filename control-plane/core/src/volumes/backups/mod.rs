@@ -13,6 +13,7 @@ use bosun_proto::volumes::{PROVISIONED_BY, csi_source};
 pub use self::origin::{Origin, line_tag, size_tags};
 use super::{clones, lines};
 use crate::kinds::{controller_of, cron_job, job, persistent_volume, persistent_volume_claim};
+pub use crate::rehearsal::KEEP_VARIABLE;
 use crate::state::Snapshot;
 
 /// The first format of entries whose readers all supply the script.
@@ -21,8 +22,6 @@ pub const FORMAT: u32 = 9;
 pub const SUPPLIED_COMMAND: &str = "bosun-volume-backup";
 /// The name of the volume that restic reads.
 pub const DATA_VOLUME: &str = "data";
-/// The variable with the options for `restic forget`. Only a CronJob that has it is from `bosun volume backup`.
-pub const KEEP_VARIABLE: &str = "BOSUN_KEEP";
 /// The variable with the tags of the snapshot.
 pub const TAGS_VARIABLE: &str = "BOSUN_TAGS";
 /// Release 0.5.0 has stored this script in its CronJobs. It never changes.

@@ -1,7 +1,8 @@
 //! Who is let in, who is not, and what a deletion ends.
 
 use bosun_core::access::{
-    InvitationError, KeyOwner, KeyRegistration, admit_node, admit_user, bootstrap, owner_of_key,
+    InvitationError, KeyOwner, KeyRegistration, REPLACES_NODE, admit_node, admit_user, bootstrap,
+    owner_of_key, replace_node,
 };
 use bosun_core::state::Snapshot;
 use bosun_proto::access_v1::{Credential, Invitation, User};
@@ -256,4 +257,43 @@ fn the_version_of_key_owners_changes_when_a_key_loses_its_owner_and_not_when_one
         fixture.delete(&deleted, None);
         assert_ne!(fixture.snapshot().key_owners_version(), before, "{deleted}");
     }
+}
+
+#[test]
+fn only_an_invitation_for_that_node_replaces_its_key() {
+    let mut fixture = fixture();
+    for node in ["n1", "n2"] {
+        fixture.add_node(node, &[]);
+    }
+    admit(&mut fixture, "for-one-node", '5', '1', Some("n1"));
+    let uid = fixture.get::<Node>("n1").metadata().uid.clone();
+    let secret = hash('5');
+    fixture.apply(&format!(
+        "{{apiVersion: bosun.dev/v1, kind: Invitation, metadata: {{name: for-n1, annotations: {{{REPLACES_NODE}: '{uid}'}}}}, \
+         secretHash: '{secret}', singleUse: true}}"
+    ));
+    assert!(admit(&mut fixture, "for-n1", '5', '2', Some("n1")).contains("--replace"));
+    // In this order. A repeated request succeeds, but the invitation serves only one key.
+    for (invitation, key, node, is_accepted) in [
+        ("for-nodes", '2', "n1", false),
+        ("for-n1", '2', "n2", false),
+        ("for-n1", '2', "n1", true),
+        ("for-n1", '2', "n1", true),
+        ("for-n1", '3', "n1", false),
+    ] {
+        let registration = KeyRegistration {
+            key: &hash(key),
+            invitation,
+            secret_hash: &secret,
+            machine: "",
+        };
+        let snapshot = fixture.snapshot();
+        let writes = fixture.stamp(|stamp| replace_node(&snapshot, registration, node, stamp));
+        assert_eq!(writes.is_ok(), is_accepted, "{invitation} {key} {node}");
+        fixture.must(writes.unwrap_or_default());
+    }
+    let owners = ['1', '2'].map(|key| owner_of_key(&fixture.snapshot(), &hash(key)));
+    assert_eq!(owners, [None, Some(KeyOwner::Node("n1".into()))]);
+    let taints = fixture.get::<Node>("n1").spec.unwrap().taints;
+    assert_eq!(taints, [bosun_core::kinds::node::taints::declared_off()]);
 }

@@ -11,6 +11,7 @@ mod missing_account_tests;
 mod missing_image_tests;
 mod missing_role_tests;
 mod node_join_tests;
+mod node_leave_tests;
 mod node_pressure_tests;
 mod pod_security_tests;
 mod policies_tests;

@@ -160,6 +160,30 @@ fn check(mut fixture: Fixture, title: &str, cure: impl FnOnce(&mut Fixture)) {
     );
 }
 
+#[test]
+fn an_overdue_backup_of_the_cluster_is_told() {
+    let mut fixture = fixture(CENTRAL);
+    let set_age = |fixture: &mut Fixture, seconds: i64| {
+        let time = fixture.now().plus_seconds(-seconds);
+        let patch = json!({"metadata": {"annotations": {"bosun.dev/backup-key-id": "1", "bosun.dev/last-backup": time}}});
+        let settings = Key::new(Kind::Namespace, "", "kube-system");
+        fixture
+            .try_patch(&settings, &patch, bosun_core::admission::update)
+            .unwrap();
+    };
+    set_age(&mut fixture, 30 * 3_600 - 300);
+    assert_eq!(messages(&mut fixture, 4), [""; 0]);
+    assert_eq!(
+        titles(&messages(&mut fixture, 4)),
+        ["The cluster has no recent backup"]
+    );
+    set_age(&mut fixture, 0);
+    assert_eq!(
+        titles(&messages(&mut fixture, 2)),
+        ["The cluster has a recent backup again"]
+    );
+}
+
 /// Checks the outage of an object that ran until `fault` came. `fault` gets the name of a pod.
 fn check_running(object: &str, words: &str, fault: fn(&mut Fixture, &str)) {
     let mut fixture = fixture(TEAM);

@@ -26,7 +26,7 @@ enum Route {
     Servers,
     /// Agents and servers.
     Agents,
-    /// The request by which agents join, and its dry run. Both are open to new keys.
+    /// The requests by which nodes join, leave and are replaced. They are open to new keys.
     Join,
     /// People who have an invitation.
     Invited,
@@ -51,7 +51,7 @@ impl Route {
             )
             | (cluster_server::SERVICE_NAME, "JoinServer" | "ShareDataKeys") => Self::Servers,
             (node_agents_server::SERVICE_NAME, "Join")
-            | (machine_setup_server::SERVICE_NAME, "CheckNode") => Self::Join,
+            | (machine_setup_server::SERVICE_NAME, "CheckNode" | "ChangeNode") => Self::Join,
             (node_agents_server::SERVICE_NAME | node_images_server::SERVICE_NAME, _)
             | (tails_server::SERVICE_NAME, "Keep" | "KeepWhole") => Self::Agents,
             (invitations_server::SERVICE_NAME, "Accept") => Self::Invited,
@@ -99,8 +99,12 @@ pub(crate) fn is_decided_by_path(path: &str) -> bool {
 /// Whether a path is for callers who have proved who they are, also on a server that answers everybody: a backup has the keyring.
 /// Somebody who has that stays in control when the server does not answer everybody any more.
 pub(super) fn is_for_known_callers(path: &str) -> bool {
-    path.strip_prefix('/').and_then(|path| path.split_once('/'))
-        == Some((cluster_server::SERVICE_NAME, "Backup"))
+    matches!(
+        path.strip_prefix('/').and_then(|path| path.split_once('/')),
+        Some(
+            (cluster_server::SERVICE_NAME, "Backup") | (machine_setup_server::SERVICE_NAME, "AdoptBackupKey")
+        )
+    )
 }
 
 /// Refuses callers for whom this path is not.

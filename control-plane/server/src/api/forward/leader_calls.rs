@@ -89,7 +89,7 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
         (objects_server::SERVICE_NAME, "DeleteCollection")
         | (invitations_server::SERVICE_NAME, "Accept")
         | (cluster_server::SERVICE_NAME, "RemoveServer" | "TransferLeader")
-        | (machine_setup_server::SERVICE_NAME, "CheckNode")
+        | (machine_setup_server::SERVICE_NAME, "CheckNode" | "ChangeNode")
         | (node_images_server::SERVICE_NAME, "Report")
         | (node_agents_server::SERVICE_NAME, "Join" | "Report") => Some(LeaderCall::Idempotent),
         (node_agents_server::SERVICE_NAME, "SendLogs") | (images_server::SERVICE_NAME, "Upload") => {

@@ -162,7 +162,7 @@ impl RestServer {
                 None => rest.describe(&path, &query, &head).await,
             },
             Route::Prometheus => prometheus::response(&head.method, &query, &self.metrics),
-            Route::Page(wanted) => rest.serve_page(wanted, &head, body).await,
+            Route::Page(wanted) => rest.serve_page(wanted, &head, &query, body).await,
             Route::Review(_) if head.method != Method::POST => {
                 Err(RestError::method_not_allowed(&head.method))
             }

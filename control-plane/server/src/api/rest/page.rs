@@ -1,16 +1,26 @@
 //! What the web page needs besides its files and the objects of the API: sessions of browsers, and the servers of the cluster.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::response::Response;
 use bosun_core::refusal::Refusal;
-use bosun_proto::api::{ListServersRequest, ServerInfo};
+use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_proto::api::{DescribeRequest, ListServersRequest, ServerInfo};
+use bosun_raft::server_channel;
+use futures::future::join_all;
 use http::request::Parts;
 use http::{Method, StatusCode, header};
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
+use super::query::Query;
 use super::responses::{RestError, json_response, success_response};
 use super::{Rest, request_body};
 use crate::ui::SESSION_PATH;
+
+/// How long another server may take to tell its version.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a path of the page names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +48,7 @@ impl Rest {
         &self,
         wanted: PagePath,
         head: &Parts,
+        query: &Query,
         body: Body,
     ) -> Result<Response, RestError> {
         match (wanted, &head.method) {
@@ -49,7 +60,7 @@ impl Rest {
                 self.page_sessions.sign_out(token.unwrap_or_default());
                 Ok(success_response(StatusCode::OK, None))
             }
-            (PagePath::Servers, &Method::GET) => self.list_servers().await,
+            (PagePath::Servers, &Method::GET) => self.list_servers(query).await,
             (PagePath::Session | PagePath::Servers, method) => Err(RestError::method_not_allowed(method)),
         }
     }
@@ -71,21 +82,33 @@ impl Rest {
         Ok(json_response(StatusCode::CREATED, &json!({"token": token})))
     }
 
-    /// The same as `bosun servers`.
-    async fn list_servers(&self) -> Result<Response, RestError> {
+    /// The same as `bosun servers`. The option `versions` makes this server ask each one for its version.
+    async fn list_servers(&self, query: &Query) -> Result<Response, RestError> {
         let request = tonic::Request::new(ListServersRequest { local: false });
         let listed = self.cluster.list_servers(request).await;
         let listed = listed.map_err(|status| Refusal::NotLed(status.message().to_owned()))?;
         let listed = listed.into_inner();
-        let server = |server: &ServerInfo| {
+        let server = async |server: &ServerInfo| {
+            let version = if query.flag("versions") {
+                self.version_at(&server.address).await
+            } else {
+                None
+            };
             json!({
                 "name": server.name, "address": server.address, "voter": server.voter, "leader": server.leader,
-                "answeredMsAgo": server.heard_ms_ago, "answers": server.answers,
+                "answeredMsAgo": server.heard_ms_ago, "answers": server.answers, "version": version,
             })
         };
-        let servers: Vec<Value> = listed.servers.iter().map(server).collect();
+        let servers: Vec<Value> = join_all(listed.servers.iter().map(server)).await;
         // The leader knows how long ago each server has answered. Without one, the text says which of them answer.
         let document = json!({"servers": servers, "hasLeader": listed.from_leader, "outage": listed.outage});
         Ok(json_response(StatusCode::OK, &document))
+    }
+
+    /// `None` if the server does not answer.
+    async fn version_at(&self, address: &str) -> Option<String> {
+        let mut client = ClusterClient::new(server_channel::open(&self.host.network, address).ok()?);
+        let described = timeout(DESCRIBE_TIMEOUT, client.describe(DescribeRequest {})).await;
+        Some(described.ok()?.ok()?.into_inner().version)
     }
 }

@@ -3,6 +3,7 @@
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::problems::ProblemReport;
+use bosun_core::rehearsal;
 use bosun_core::volumes::{ClaimFacts, UnclaimedDirectory, lines};
 use bosun_proto::{Key, Kind};
 use bosun_scheduler::{DataPlacement, QueueReport};
@@ -82,7 +83,8 @@ impl Rest {
             Report::Claims => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
                 let items = ClaimFacts::all(&snapshot, namespace, &self.sessions.usages());
-                json!({"items": items, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format()})
+                json!({"items": items, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format(),
+                    "isRehearsal": rehearsal::is_on(&snapshot)})
             }
             Report::Placement => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;

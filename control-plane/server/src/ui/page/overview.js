@@ -5,7 +5,7 @@ import {retryButton, runButton} from './actions.js';
 import {attention, isSilent, lastRuns} from './attention.js';
 import {deploymentsTable} from './deployments.js';
 import {h} from './dom.js';
-import {count} from './format.js';
+import {ago, count, time} from './format.js';
 import {live, polled} from './live.js';
 import {lastOutput} from './log.js';
 import {selectedNamespace} from './namespace.js';
@@ -60,7 +60,7 @@ export function overview() {
   const shown = found.slice(0, PROBLEMS_SHOWN);
   return [
     h('h1', {}, total ? `${count(total, 'thing')} ${total === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
-    summary(items, servers.value),
+    summary(items, servers.value, report.value.dailyBackups),
     found.length > 0 &&
       h('ul', {class: 'attention'}, shown.map((entry, index) => attentionEntry(entry, index, items.jobs))),
     total > shown.length && note(`${total - shown.length} more are not shown.`),
@@ -104,13 +104,14 @@ export function overview() {
 }
 
 /** One line about everything that is as it should be, too. */
-function summary({cronJobs, jobs, nodes}, servers) {
+function summary({cronJobs, jobs, nodes}, servers, backups) {
   const ready = nodes.filter((node) => nodeState(node).level !== 'bad').length;
   const answering = servers?.servers.filter((server) => !isSilent(server)).length;
   return h('p', {class: 'summary'}, [
     cronJobs.length > 0 && lastRuns(cronJobs, jobs),
     nodes.length > 0 && `${ready} of ${count(nodes.length, 'node')} ready`,
     servers?.hasLeader && `${answering} of ${count(servers.servers.length, 'server')} answering`,
+    backups?.lastTime && `last backup ${ago(time(backups.lastTime))}`,
   ].filter(Boolean).join(' · '));
 }
 

@@ -106,7 +106,7 @@ impl<R: Backend> Watchdog<R> {
 pub(super) async fn configure(shared: &Shared, abilities: u32) -> Result<Option<Duration>, RuntimeError> {
     let device = shared.watchdog_device.get();
     let answer = if abilities < WATCHDOG {
-        Err("the supervisor is older than the agent; drain the node, and stop an agent that runs without --keep-pods".to_owned())
+        Err("the supervisor is older than the agent; replace it as `bosun status` says".to_owned())
     } else {
         match ask(shared, device.cloned()).await {
             Ok(state) => state.problem.map_or(Ok(state.reset_seconds), Err),

@@ -173,6 +173,7 @@ impl Runtime for PlayedRuntime {
         let teller = self.containers.runtime(self.host.clone(), None);
         tokio::spawn(teller.tell(events));
         Ok(Recovery {
+            outdated_supervisor: None,
             version: self.images.map_or("played://1", |_| "process://1").to_owned(),
             has_images: false,
             builtin_images: self.images,

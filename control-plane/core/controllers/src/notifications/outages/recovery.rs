@@ -2,7 +2,7 @@
 
 use bosun_core::kinds::notification::is_pending;
 use bosun_core::kinds::pod;
-use bosun_core::problems::{self, WAIT_SECONDS, replicas};
+use bosun_core::problems::{self, OUTDATED_SUPERVISOR, WAIT_SECONDS, replicas};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::notifications_v1::Problem;
@@ -29,13 +29,19 @@ pub(super) fn is_over(snapshot: &Snapshot, kind: OutageKind, listed: &Problem, n
     match kind {
         OutageKind::Down => stable() >= replicas::wanted(object).min(1) || (is_pending(listed) && is_calm()),
         OutageKind::Degraded => stable() >= replicas::wanted(object) || (is_pending(listed) && is_calm()),
-        OutageKind::NodeUnhealthy => is_pending(listed) || problems::of(snapshot, object, now).is_none(),
+        OutageKind::NodeUnhealthy => {
+            is_pending(listed)
+                || problems::of(snapshot, object, now).is_none_or(|found| found.reason == OUTDATED_SUPERVISOR)
+        }
         // A deadline or the next run may have ended the run that could not start.
         OutageKind::CannotStart if object.kind() == Kind::CronJob => {
             problems::of(snapshot, object, now).is_none_or(|found| Some(found.since) <= listed.start_time)
         }
         OutageKind::CannotStart => is_calm(),
-        OutageKind::ClaimLost | OutageKind::WaitsForNode | OutageKind::Further => true,
+        OutageKind::ClaimLost
+        | OutageKind::WaitsForNode
+        | OutageKind::BackupOverdue
+        | OutageKind::Further => true,
     }
 }
 

@@ -3,7 +3,7 @@
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::problem::{Problem, Severity};
 use bosun_core::kinds::{self, deployment, pod};
-use bosun_core::problems::{self, BLOCKED, LATE, SLOW, replicas};
+use bosun_core::problems::{self, BLOCKED, LATE, OUTDATED_SUPERVISOR, SLOW, replicas};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -13,6 +13,9 @@ use bosun_scheduler::SuitableNodes;
 use crate::notifications::news::NOTIFICATION_ANNOTATION;
 use crate::notifications::outage_kind::OutageKind;
 use crate::notifications::subject::ProblemSubject;
+
+/// The first format of entries whose readers all know [`OutageKind::BackupOverdue`].
+const BACKUP_OUTAGE_FORMAT: u32 = 9;
 
 /// An outage as one scan sees it.
 #[derive(Clone, Debug)]
@@ -118,7 +121,12 @@ fn has_time_to_start(object: &Object, pod: &Pod, now: Time) -> bool {
 fn kind_of(snapshot: &Snapshot, object: &Object, problem: &Problem, cause: Cause) -> Option<OutageKind> {
     let has_failed = problem.severity == Severity::Failed;
     match object.kind() {
-        Kind::Node => (!has_failed).then_some(OutageKind::NodeUnhealthy),
+        Kind::Namespace => {
+            (snapshot.entry_format() >= BACKUP_OUTAGE_FORMAT).then_some(OutageKind::BackupOverdue)
+        }
+        Kind::Node => {
+            (!has_failed && problem.reason != OUTDATED_SUPERVISOR).then_some(OutageKind::NodeUnhealthy)
+        }
         Kind::PersistentVolumeClaim => has_failed.then_some(OutageKind::ClaimLost),
         Kind::CronJob => matches!(problem.reason.as_str(), BLOCKED | LATE).then_some(OutageKind::CannotStart),
         Kind::Job => of_work(cause).filter(|_| problem.severity == Severity::Waiting),

@@ -182,6 +182,12 @@ impl Machine {
         must(state.platform.wipe());
     }
 
+    /// Gives the machine the address 192.0.2.`number` until its next boot. [`Self::address`] stays the same.
+    #[track_caller]
+    pub fn change_address(&self, number: u8) {
+        must(self.port().change_address(self.pid(), number));
+    }
+
     /// The machine runs on, but no packet reaches it or leaves it.
     #[track_caller]
     pub fn cut_link(&self) {

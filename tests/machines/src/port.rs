@@ -26,6 +26,12 @@ pub(crate) struct Port {
 }
 
 impl Port {
+    /// Replaces the address of the `eth0` that [`Self::plug`] has made.
+    pub(crate) fn change_address(&self, pid: u32, number: u8) -> Result<(), String> {
+        ip(&format!("/proc/{pid}/ns/net"), "address flush dev eth0")?;
+        self.add_address(pid, number)
+    }
+
     /// Gives the network namespace of a process its `eth0`, with an address and a route to the hub.
     pub(crate) fn plug(&self, pid: u32, number: u8) -> Result<(), String> {
         let name = &self.name;
@@ -33,8 +39,12 @@ impl Port {
         self.ip(&format!(
             "link add {name} up master lan type veth peer eth0 address {mac} netns {pid}"
         ))?;
+        ip(&format!("/proc/{pid}/ns/net"), "link set eth0 up")?;
+        self.add_address(pid, number)
+    }
+
+    fn add_address(&self, pid: u32, number: u8) -> Result<(), String> {
         let machine = format!("/proc/{pid}/ns/net");
-        ip(&machine, "link set eth0 up")?;
         ip(&machine, &format!("address add {}/24 dev eth0", address(number)))?;
         ip(
             &machine,

@@ -7,7 +7,7 @@ use super::site::{INSTALL, KEYRING, Site, interrupt, join_command, reinstall};
 
 const WELL: &str = "Nothing needs attention";
 const LEAVE: &str = "bosun cluster leave";
-pub(super) const DATABASE: &str = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
+const DATABASE: &str = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
   template: {metadata: {labels: {app: db}}, spec: {nodeSelector: {role: db}, terminationGracePeriodSeconds: 1,
     containers: [{name: c, image: busybox, command: [sleep, \"9999\"], volumeMounts: [{name: data, mountPath: /data}]}]}},
   volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}]}}";
@@ -23,7 +23,7 @@ pub(super) fn start_database(server: &Machine, node: &Machine) {
 /// The machine runs no process of Bosun, and has none of its interfaces and rules.
 #[track_caller]
 fn check_clean(machine: &Machine) {
-    let left = machine.run("{ pgrep -a bosun; pgrep -a traefik; ip -o link; sudo nft list ruleset; } | grep -i 'bosun\\|traefik' || true");
+    let left = machine.run("{ pgrep -a bosun; pgrep -a traefik; cat /proc/net/dev; sudo nft list ruleset; } | grep -i 'bosun\\|traefik' || true");
     assert_eq!(left, "", "{} is not clean", machine.name());
 }
 
@@ -75,7 +75,7 @@ fn a_single_machine_moves_and_keeps_its_cluster() {
     first.run("sudo grep MEMBER_OF /etc/bosun/server.env");
     start_database(first, first);
 
-    move_to(first, "192.0.2.21");
+    first.change_address(21);
     first.refuses("sudo bosun cluster init", "give --address");
     interrupt(first, "bosun cluster init --address 192.0.2.21");
     first.says("sudo bosun cluster init --address 192.0.2.21", "is Ready");
@@ -101,12 +101,6 @@ fn a_single_machine_moves_and_keeps_its_cluster() {
     first.says(&format!("{INSTALL} -s init"), "has kept volumes");
 }
 
-fn move_to(machine: &Machine, address: &str) {
-    machine.run(&format!(
-        "sudo sh -c 'ip address flush dev eth0; ip address add {address}/24 dev eth0; ip route add default via 192.0.2.254'"
-    ));
-}
-
 #[test]
 fn machines_leave_are_replaced_and_move() {
     let site = Site::new();
@@ -126,7 +120,7 @@ fn machines_leave_are_replaced_and_move() {
     first.refuses("sudo bosun status -o json", "\"TunnelBlocked\": 1");
     second.run("sudo nft delete table inet closed");
 
-    move_to(third, "192.0.2.23");
+    third.change_address(23);
     interrupt(third, "bosun cluster join --address 192.0.2.23");
     third.says(
         "sudo bosun cluster join --address 192.0.2.23",

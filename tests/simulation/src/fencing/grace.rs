@@ -117,3 +117,21 @@ fn an_event_says_why_the_pods_of_a_silent_node_wait() {
     assert_eq!((&*note.about.name, &*note.reason), (NODE, "ReplacementDelayed"));
     assert!(note.message.contains("had lost contact"), "{note:?}");
 }
+
+#[test]
+fn a_new_leader_calls_no_ready_node_silent() {
+    let mut state = State::new();
+    let elect = |state: &State| {
+        let settings = TimeoutSettings::default();
+        let leader = Leader::new(state.snapshot(), Sessions::default(), settings, Instant::now());
+        regain_contact(&leader, Duration::ZERO);
+        leader
+    };
+    let mut first = elect(&state);
+    check(&mut first, &mut state, 1);
+    join(&first, &mut state, 0);
+
+    let mut second = elect(&state);
+    let notes = check(&mut second, &mut state, 3);
+    assert!(notes.is_empty(), "{notes:?}");
+}

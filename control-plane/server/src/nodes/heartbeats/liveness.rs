@@ -149,6 +149,8 @@ impl Liveness {
             .nodes
             .iter()
             .filter(move |(_, watched)| match watched.recorded {
+                // A new leader has not listened yet.
+                NodeHealth::Reachable if self.contact_since.is_none() => false,
                 NodeHealth::Reachable => watched.since + self.timeouts.not_ready_after / 2 <= at,
                 NodeHealth::Unreachable => true,
                 NodeHealth::Lost => false,

@@ -52,6 +52,19 @@ fn a_login_says_when_commands_do_not_use_it() {
 }
 
 #[test]
+fn a_deletion_goes_on_after_a_refusal() {
+    let cluster = Cluster::of_server_alone();
+    let invitation = cluster.ok("invite user alice --role edit --quiet");
+    cluster.ok(&format!("login --context alice {invitation}"));
+    cluster.ok("create namespace kept");
+    cluster.ok("create configmap settings");
+    let answer = cluster.bosun("delete namespace/kept configmap/settings --context alice");
+    assert!(answer.stdout.contains("settings"), "{answer:?}");
+    assert!(answer.stderr.contains("cannot delete"), "{answer:?}");
+    assert_eq!(answer.code, Some(1));
+}
+
+#[test]
 fn a_person_logs_in_and_out() {
     let cluster = Cluster::of_server_alone();
     cluster

@@ -7,7 +7,7 @@ use crate::program::{spin, text};
 
 fn files_in(cluster: &Cluster, directory: &str) -> Vec<String> {
     let entries = fs::read_dir(cluster.place.path(directory)).into_iter().flatten();
-    let paths = entries.map(|entry| text(&entry.unwrap().path()));
+    let paths = entries.map(|entry| text(&entry.expect("an entry").path()));
     paths.filter(|path| path.ends_with(".backup")).collect()
 }
 

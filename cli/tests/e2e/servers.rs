@@ -287,3 +287,21 @@ fn each_server_leads_to_the_pods_of_an_agent() {
     agent.signal(Signal::TERM);
     agent.end().succeeded();
 }
+
+#[test]
+fn a_login_outlives_the_server_that_it_began_with() {
+    let mut servers = Servers::form();
+    let first = &servers.cluster.addresses[0];
+    let invite = format!("invite user alice --quiet --address {first}");
+    let invitation = servers.bosun(&invite).succeeded();
+    servers.place.bosun(&format!("login {invitation}")).succeeded();
+    let second = servers.cluster.addresses[1].clone();
+    servers.until("the login knows the others", || {
+        servers.place.bosun("get pods").succeeded();
+        let contexts = servers.place.bosun("config get-contexts").succeeded();
+        contexts.contains(&second)
+    });
+
+    servers.kill_9(NAMES[0]);
+    servers.place.bosun("get pods").succeeded();
+}

@@ -1,5 +1,7 @@
 //! What `bosun volume backup` refuses and writes. The tests in `cli/tests/system/volumes/` run restic.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -62,6 +64,17 @@ fn a_failed_backup_stores_no_option_and_does_not_count() {
         .refused(&["DeadlineExceeded", "stay as they were"]);
     assert_eq!(cluster.ok("get cronjobs -o name"), "");
     assert!(cluster.ok("describe pvc data").contains("Last backup:  never"));
+}
+
+#[test]
+fn a_move_does_not_wait_for_a_cluster_that_never_answered() {
+    let mut cluster = Cluster::of_server_alone();
+    cluster.stop().succeeded();
+    let began = Instant::now();
+    cluster
+        .bosun("volume move data --to other")
+        .refused(&[cluster.address()]);
+    assert!(began.elapsed().as_secs() < 60);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use bosun_images_testing::{Layer, Registry, TestImage};
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::manifests::{pod, replica_set};
+use crate::manifests::{deployment, pod, replica_set};
 use crate::needs;
 use crate::program::{Program, spin, text};
 
@@ -84,6 +84,35 @@ fn a_loaded_image_reaches_a_later_node_and_no_other_namespace() {
         let count = || std::fs::read_dir(cluster.place.path(archives)).unwrap().count();
         spin("the archives are deleted", || count() == 0);
     }
+}
+
+#[test]
+fn an_undo_fails_if_its_loaded_image_was_replaced() {
+    let cluster = Cluster::of_server_alone();
+    let _agent = Agent::start(&cluster, "first", "none");
+    let load = |version: &str| {
+        let image = TestImage::busybox().layer(Layer::new().file("version", 0o644, version.as_bytes()));
+        let file = cluster.place.file("app.tar", image.docker_archive("app:latest"));
+        cluster.ok(&format!("image load {file}"));
+    };
+    load("good");
+    let mut web = deployment("web", 0, "1");
+    web["spec"]["template"]["spec"]["containers"][0]["image"] = json!("app");
+    cluster.apply(web);
+    cluster.ok("rollout status deployment/web");
+    cluster.ok("rollout restart deployment/web");
+    cluster.ok("rollout status deployment/web");
+    load("good");
+    cluster.ok("rollout undo deployment/web");
+
+    // Times have whole seconds, so a build in the second of the revision counts as older.
+    let mut build = 0;
+    spin("the undo is refused", || {
+        build += 1;
+        load(&format!("broken {build}"));
+        let undo = cluster.bosun("rollout undo deployment/web");
+        undo.code == Some(1) && undo.stderr.contains("Load the earlier archive again")
+    });
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn harmless(original: &Object, namespaces: &[String]) -> Option<Object> {
             annotations.remove(BACKUP_KEY_ANNOTATION);
         }
         Object::CronJob(cron_job) => {
-            Arc::make_mut(cron_job).spec.get_or_insert_default().suspend = Some(true)
+            Arc::make_mut(cron_job).spec.get_or_insert_default().suspend = Some(true);
         }
         // The original does that work.
         Object::Job(found) if job::outcome_of(found).is_none() => {

@@ -132,11 +132,17 @@ fn options_are_kept_and_the_commands_follow_the_claims_pod() {
         "also write to pvc/log",
     );
     assert!(!output.contains("both on node"), "{output}");
-    cluster.bosun("volume backup data --keep last=1");
+    // As before a repair of the node.
+    cluster.bosun("cordon node-1");
+    cluster.bosun("volume backup data --keep last=1 --timeout 1m");
+    cluster.bosun("uncordon node-1");
     laptop.says("bosun get cronjob data-backup -o json | grep freeze", "77");
     cluster.bosun("volume backup data --live --schedule @yearly");
     laptop.says("bosun describe pvc data", "Next backups: live");
+    let volume = || cluster.bosun("get pvc data -o jsonpath={.spec.volumeName}");
+    let earlier = volume();
     cluster.bosun("volume restore data --user 999");
+    assert_ne!(volume(), earlier);
     cluster.until_it_says("exec db-0 -- stat -c %u:%g /data/file", "999:1234");
     laptop.until("! bosun get pods -o name | grep -v 'db-0\\|repository-0\\|data-backup'");
 }

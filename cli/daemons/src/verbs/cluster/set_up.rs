@@ -121,7 +121,7 @@ impl SetUp<'_> {
         let (cluster, restore_steps) = self.set_up_node().await?;
         match self.role.restore().zip(self.wanted.server.as_ref()) {
             Some((restore, server)) => {
-                notes.push(restore.next_steps(&self.wanted.name, &server.advertised()))
+                notes.push(restore.next_steps(&self.wanted.name, &server.advertised()));
             }
             None if restore_steps.is_empty() => {}
             None => notes.push(format!(

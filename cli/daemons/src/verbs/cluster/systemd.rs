@@ -69,7 +69,6 @@ pub(super) async fn disable(unit: &str) -> Result<()> {
 }
 
 /// Runs the command of this process again as [`INIT_UNIT`].
-#[expect(clippy::disallowed_methods, reason = "the unit needs this very binary")]
 pub(super) async fn repeat_in_background() -> Result<()> {
     let program = std::env::current_exe()?.to_string_lossy().into_owned();
     let words: Vec<String> = std::env::args().skip(1).collect();

@@ -57,9 +57,9 @@ fn a_deletion_goes_on_after_a_refusal() {
     let invitation = cluster.ok("invite user alice --role edit --quiet");
     cluster.ok(&format!("login --context alice {invitation}"));
     cluster.ok("create namespace kept");
-    cluster.ok("create configmap settings");
-    let answer = cluster.bosun("delete namespace/kept configmap/settings --context alice");
-    assert!(answer.stdout.contains("settings"), "{answer:?}");
+    cluster.apply(pod("p", WAIT));
+    let answer = cluster.bosun("delete namespace/kept pod/p --context alice");
+    assert!(answer.stdout.contains("\"p\" deleted"), "{answer:?}");
     assert!(answer.stderr.contains("cannot delete"), "{answer:?}");
     assert_eq!(answer.code, Some(1));
 }

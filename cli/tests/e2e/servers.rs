@@ -28,11 +28,15 @@ impl Servers {
 
     /// With further options for each server.
     fn form_with(options: &str) -> Self {
+        Self::form_as(options, false)
+    }
+
+    fn form_as(options: &str, has_keyring: bool) -> Self {
         let place = TestDirectory::new();
         let layout = Layout {
             nodes: 0,
             server_options: options.split_whitespace().map(str::to_owned).collect(),
-            has_keyring: false,
+            has_keyring,
             supervision: Supervision::Foreground,
             ..Layout::new(env!("CARGO_BIN_EXE_bosun"), &place.path(""))
         };
@@ -290,7 +294,7 @@ fn each_server_leads_to_the_pods_of_an_agent() {
 
 #[test]
 fn a_login_outlives_the_server_that_it_began_with() {
-    let mut servers = Servers::form();
+    let mut servers = Servers::form_as("", true);
     let first = &servers.cluster.addresses[0];
     let invite = format!("invite user alice --quiet --address {first}");
     let invitation = servers.bosun(&invite).succeeded();
@@ -298,8 +302,8 @@ fn a_login_outlives_the_server_that_it_began_with() {
     let second = servers.cluster.addresses[1].clone();
     servers.until("the login knows the others", || {
         servers.place.bosun("get pods").succeeded();
-        let contexts = servers.place.bosun("config get-contexts").succeeded();
-        contexts.contains(&second)
+        let contexts = std::fs::read_to_string(servers.place.path("home/.config/bosun/config"));
+        contexts.expect("the file of contexts").contains(&second)
     });
 
     servers.kill_9(NAMES[0]);

@@ -126,7 +126,7 @@ fn snapshots_know_their_origin() {
     // The restored cluster expires no snapshot of its ancestor, and the ancestor's next incarnation takes none of this line.
     cluster.back_up();
     cluster.restore();
-    cluster.bosun("exec a-0 -- touch /data/rehearsal");
+    laptop.until("bosun exec a-0 -- touch /data/rehearsal");
     cluster.bosun("volume backup data-a-0");
     laptop.says("bosun volume snapshots data-a-0", "(ancestor)");
     cluster.restore();

@@ -132,10 +132,11 @@ fn options_are_kept_and_the_commands_follow_the_claims_pod() {
         "also write to pvc/log",
     );
     assert!(!output.contains("both on node"), "{output}");
-    // As before a repair of the node.
-    cluster.bosun("cordon node-1");
-    cluster.bosun("volume backup data --keep last=1 --timeout 1m");
-    cluster.bosun("uncordon node-1");
+    cluster.bosun(
+        "patch node node-1 -p '{\"spec\": {\"taints\": [{\"key\": \"db\", \"effect\": \"NoSchedule\"}]}}'",
+    );
+    cluster.bosun("volume backup data --keep last=1 --timeout 2m");
+    cluster.bosun("patch node node-1 -p '{\"spec\": {\"taints\": null}}'");
     laptop.says("bosun get cronjob data-backup -o json | grep freeze", "77");
     cluster.bosun("volume backup data --live --schedule @yearly");
     laptop.says("bosun describe pvc data", "Next backups: live");

@@ -261,7 +261,7 @@ impl<'a> Backup<'a> {
     async fn pod_spec(&self, data: VolumeSource) -> Result<PodSpec> {
         let namespace = self.context.namespace();
         let mut spec = self.repository.pod_spec(self.command.clone(), Some(data));
-        // The data may be on a node that a taint reserves, or that is cordoned.
+        // The data may be on a node that a taint reserves.
         pod_specs::tolerate(&mut spec, "NoSchedule");
         let container = &mut spec.containers[0];
         container.volume_mounts[0].read_only = true;

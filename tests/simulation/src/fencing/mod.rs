@@ -20,16 +20,20 @@ const WORLDS: u64 = 90;
 /// How many worlds are played at once.
 const THREADS: usize = 4;
 /// Worlds that find a missing rule out. The rules as they are must hold in these, too.
-const TELLING: [u64; 10] = [
+const TELLING: [u64; 14] = [
     5,
+    20,
+    43,
     74,
     SUSPENDING,
     SUSPENDING + 1,
     SUSPENDING + 4,
     SUSPENDING + 9,
     SUSPENDING + 10,
+    SUSPENDING + 16,
     SUSPENDING + 22,
     SUSPENDING + 49,
+    SUSPENDING + 64,
     MIXED_TIMES,
 ];
 

@@ -20,9 +20,7 @@ fn an_existing_key_stays_in_use_on_all_servers_and_after_a_rotation() {
     assert!(cluster.ok("status").contains("Backups:  off"));
 
     let daily = format!("backup --daily --key {key} --to {}", path("share"));
-    cluster
-        .bosun(&daily)
-        .refused(&["the first one has failed", "cannot write there"]);
+    cluster.bosun(&daily).refused(&["one has failed", "must exist"]);
     let status = cluster.bosun("status");
     assert!(status.stdout.contains("BackupOverdue"), "{}", status.stdout);
     assert_eq!(status.code, Some(1));
@@ -56,6 +54,21 @@ fn an_existing_key_stays_in_use_on_all_servers_and_after_a_rotation() {
             .bosun(&format!("backup --check {file} --key {key}"))
             .succeeded();
     }
+
+    // Each server has uploaded its backup when the command returns.
+    files_in(&cluster, "share")
+        .iter()
+        .for_each(|file| fs::remove_file(file).unwrap());
+    cluster.ok(&daily);
+    assert_eq!(files_in(&cluster, "share").len(), 2);
+    // The success of one server does not hide the failure of the other.
+    fs::remove_dir_all(path("second/backups")).unwrap();
+    cluster.place.file("second/backups", "");
+    cluster.bosun(&daily).refused(&["on server b"]);
+    spin("the failure needs attention", || {
+        cluster.bosun("status").stdout.contains("BackupFailed")
+    });
+    fs::remove_file(path("second/backups")).unwrap();
 
     let secret = fs::read_to_string(&key).unwrap();
     let objects = cluster.ok("get namespaces,secrets,configmaps,events -A -o yaml");

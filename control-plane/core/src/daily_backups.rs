@@ -1,6 +1,6 @@
 //! The daily backups of the cluster: their settings, when a server makes one, and which ones it keeps. Each server makes its own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::network::SETTINGS_NAMESPACE;
@@ -13,8 +13,9 @@ use crate::state::Snapshot;
 
 /// The annotation of the settings' namespace with the time of the last good backup.
 pub const LAST_ANNOTATION: &str = "bosun.dev/last-backup";
-/// The annotation of the settings' namespace that says why the latest attempt has failed.
-pub const FAILURE_ANNOTATION: &str = "bosun.dev/backup-failure";
+/// With a server's id after it, the annotation of the settings' namespace that says why that server's latest attempt has failed. It is
+/// empty after a success. A server without this annotation makes a backup at once.
+pub const RESULT_PREFIX: &str = "bosun.dev/backup-on-server-";
 /// The Secret in the settings' namespace with the [`STORE_VARIABLES`] for the destination.
 pub const STORE_SECRET: &str = "bosun-backups";
 /// Other variables of AWS name files, which a server would send to an address that the Secret chooses.
@@ -48,7 +49,7 @@ pub struct DailyBackups {
     pub destination: Option<String>,
     /// When a server has last finished a backup with these settings, including its upload.
     pub last_time: Option<Time>,
-    /// Why the latest attempt has failed.
+    /// Why the latest attempt of a server has failed.
     pub failure: Option<String>,
 }
 
@@ -69,7 +70,7 @@ impl DailyBackups {
             key_id: value(BACKUP_KEY_ANNOTATION)?.clone(),
             destination: value(BACKUP_DESTINATION_ANNOTATION).cloned(),
             last_time: value(LAST_ANNOTATION).and_then(|time| time.parse().ok()),
-            failure: value(FAILURE_ANNOTATION).cloned(),
+            failure: results(namespace).into_values().find(|why| !why.is_empty()),
         })
     }
 
@@ -85,6 +86,14 @@ impl DailyBackups {
         let days: BTreeSet<NaiveDate> = files.iter().filter_map(|file| day_of(file, line)).collect();
         self.is_overdue(now) || days.is_empty() || (time.hour() >= HOUR && !days.contains(&time.date_naive()))
     }
+}
+
+/// The values of the annotations with [`RESULT_PREFIX`], by the id of the server.
+pub fn results(namespace: &Namespace) -> BTreeMap<u64, String> {
+    let annotations = namespace.metadata().annotations.iter();
+    annotations
+        .filter_map(|(name, why)| Some((name.strip_prefix(RESULT_PREFIX)?.parse().ok()?, why.clone())))
+        .collect()
 }
 
 /// The name of a server's backup of today. Clusters can share a directory, because the name has the line of history.

@@ -59,6 +59,8 @@ pub(crate) fn open_for_backups(url: &str, variables: &[(String, String)]) -> Res
         let Ok(directory) = url.to_file_path() else {
             return Ok(Archive::new(Arc::new(bucket(&url, variables)?), root));
         };
+        rustix::fs::access(&directory, rustix::fs::Access::EXISTS)
+            .context("the directory must exist on each server")?;
         rustix::fs::access(&directory, rustix::fs::Access::WRITE_OK).context(
             "the server's user cannot write there; under systemd, the directory must also be in ReadWritePaths= of bosun-server.service",
         )?;

@@ -5,9 +5,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{Client, PatchKind};
 use bosun_commands::command_context::CommandContext;
 use bosun_commands::output::terminal::print_line;
+use bosun_commands::verbs::servers::is_silent;
 use bosun_core::daily_backups::{
-    BACKUP_DESTINATION_ANNOTATION, BACKUP_KEY_ANNOTATION, DailyBackups, FAILURE_ANNOTATION, LAST_ANNOTATION,
-    STORE_SECRET, STORE_VARIABLES,
+    BACKUP_DESTINATION_ANNOTATION, BACKUP_KEY_ANNOTATION, DailyBackups, LAST_ANNOTATION, RESULT_PREFIX,
+    STORE_SECRET, STORE_VARIABLES, results,
 };
 use bosun_identity::{BackupKey, Keyring};
 use bosun_proto::core_v1::{Namespace, Secret};
@@ -40,7 +41,7 @@ pub(super) fn keyring_in(head: &[u8]) -> Option<Keyring> {
     Keyring::decode(&BackupHead::decode(head).ok()?.keyring, Path::new("")).ok()
 }
 
-/// Turns the backups on, and waits for the first one. Without a new `destination`, the present one stays.
+/// Turns the backups on, and waits for one of each server that answers. Without a new `destination`, the present one stays.
 pub(super) async fn turn_on(
     context: &CommandContext,
     client: &Client,
@@ -55,13 +56,15 @@ pub(super) async fn turn_on(
     let destination = destination
         .map(Url::to_string)
         .or(present.and_then(|present| present.destination));
-    let annotations = json!({
+    let mut annotations = json!({
         BACKUP_KEY_ANNOTATION: key.id(),
         BACKUP_DESTINATION_ANNOTATION: destination.unwrap_or_default(),
-        // Each server then makes a backup at once.
         LAST_ANNOTATION: null,
-        FAILURE_ANNOTATION: null,
     });
+    // Each server then makes a backup at once.
+    for id in results(&*client.get_as::<Namespace>("", SETTINGS_NAMESPACE).await?).keys() {
+        annotations[format!("{RESULT_PREFIX}{id}")] = Value::Null;
+    }
     annotate(client, annotations).await?;
     wait_for_backup(client).await
 }
@@ -162,20 +165,22 @@ async fn annotate(client: &Client, annotations: Value) -> Result<()> {
 async fn wait_for_backup(client: &Client) -> Result<DailyBackups> {
     let begun = Instant::now();
     while begun.elapsed() < FIRST_BACKUP_MAX {
-        let backups = settings(client)
-            .await?
-            .context("somebody has turned the daily backups off")?;
+        let namespace = client.get_as::<Namespace>("", SETTINGS_NAMESPACE).await?;
+        let backups =
+            DailyBackups::in_namespace(&namespace).context("somebody has turned the daily backups off")?;
         if let Some(failure) = &backups.failure {
             bail!(
-                "the daily backups are on, but the first one has failed: {failure}. Fix that, and run this command again"
+                "the daily backups are on, but one has failed: {failure}. Fix that, and run this command again"
             );
         }
-        if backups.last_time.is_some() {
+        let (servers, done) = (client.servers().await?.servers, results(&namespace));
+        let mut answering = servers.iter().filter(|server| !is_silent(server)).peekable();
+        if answering.peek().is_some() && answering.all(|server| done.contains_key(&server.server_id)) {
             return Ok(backups);
         }
         sleep(POLL_PAUSE).await;
     }
     bail!(
-        "the daily backups are on, but no server has made one yet. Servers of 0.5.0 and rehearsals make none; see `bosun status`"
+        "the daily backups are on, but not every server has made one yet. Servers of 0.5.0 and rehearsals make none; see `bosun status`"
     )
 }

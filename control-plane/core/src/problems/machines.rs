@@ -55,7 +55,17 @@ fn outdated_supervisor(found: &Node) -> Option<Problem> {
 
 /// The namespace of the settings stands for the cluster.
 pub(super) fn of_backups(namespace: &Namespace, now: Time) -> Option<Problem> {
-    let backups = DailyBackups::in_namespace(namespace).filter(|backups| backups.is_overdue(now))?;
+    let backups = DailyBackups::in_namespace(namespace)?;
+    if !backups.is_overdue(now) {
+        // Another server's backup is recent, so nobody is woken.
+        let failure = backups.failure?;
+        return Some(Problem::new(
+            Severity::Stuck,
+            "BackupFailed",
+            &failure,
+            backups.last_time,
+        ));
+    }
     let age = backups.last_time.map_or_else(
         || "no daily backup of the cluster has succeeded yet".to_owned(),
         |last| format!("the last good backup of the cluster is from {last}"),

@@ -1,12 +1,13 @@
 //! Makes this server's daily backups, uploads them, and records the result. [`bosun_core::daily_backups`] decides when, and which ones stay.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bosun_core::daily_backups::{
-    self, BACKUP_DESTINATION_ANNOTATION, BACKUP_KEY_ANNOTATION, DailyBackups, FAILURE_ANNOTATION,
-    LAST_ANNOTATION, STORE_SECRET, STORE_VARIABLES,
+    self, BACKUP_DESTINATION_ANNOTATION, BACKUP_KEY_ANNOTATION, DailyBackups, LAST_ANNOTATION, RESULT_PREFIX,
+    STORE_SECRET, STORE_VARIABLES,
 };
 use bosun_core::rehearsal;
 use bosun_core::volumes::lines;
@@ -14,7 +15,7 @@ use bosun_host::Host;
 use bosun_identity::BackupKey;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::api::{self, PatchRequest, patch_request};
-use bosun_proto::core_v1::Secret;
+use bosun_proto::core_v1::{Namespace, Secret};
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Kind, Time};
 use bosun_raft::{BackupWriter, open_backup};
@@ -34,8 +35,10 @@ use crate::replica::Replica;
 pub(crate) const BACKUPS_DIRECTORY: &str = "backups";
 /// How often a server reads the settings. `bosun backup --daily` waits for that.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after a failure, unless a person or another server has cleared that failure.
+/// The pause after a failure, unless a person has cleared that failure.
 const RETRY_PAUSE: Duration = Duration::from_mins(10);
+/// The pause after an attempt whose result could not be stored, so that the next one is due at once.
+const UNRECORDED_PAUSE: Duration = Duration::from_secs(30);
 
 /// What a server needs for its daily backups.
 pub(crate) struct DailyBackupLoop {
@@ -64,9 +67,12 @@ impl DailyBackupLoop {
                 continue;
             };
             drop(snapshot);
-            let is_due = match failed_at {
-                Some(time) => settings.failure.is_none() || time.elapsed() >= RETRY_PAUSE,
-                None => settings.is_due(&self.files().await, &line, self.replica.now()),
+            let is_due = match (self.results().get(&self.replica.raft().server_id()), failed_at) {
+                (Some(_), Some(time)) => time.elapsed() >= RETRY_PAUSE,
+                (Some(failure), None) => {
+                    !failure.is_empty() || settings.is_due(&self.files().await, &line, self.replica.now())
+                }
+                (None, _) => true,
             };
             if is_due && self.replica.raft().is_led() {
                 let result = self.back_up(&settings, &line).await;
@@ -74,10 +80,20 @@ impl DailyBackupLoop {
                     Ok(_) => tracing::info!(directory = %self.directory.display(), "made the daily backup"),
                     Err(why) => tracing::error!(why, "the daily backup has failed; trying again later"),
                 }
-                let is_recorded = self.record(&settings, &result).await;
-                failed_at = (result.is_err() || !is_recorded).then(Instant::now);
+                failed_at = result.is_err().then(Instant::now);
+                if !self.record(&settings, &result).await {
+                    sleep(UNRECORDED_PAUSE).await;
+                }
             }
         }
+    }
+
+    fn results(&self) -> BTreeMap<u64, String> {
+        let snapshot = self.replica.snapshot();
+        let settings = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE);
+        settings
+            .map(|found| daily_backups::results(found))
+            .unwrap_or_default()
     }
 
     /// A directory that cannot be read counts as empty. The backup then fails with the reason.
@@ -162,16 +178,28 @@ impl DailyBackupLoop {
             BACKUP_DESTINATION_ANNOTATION,
             destination.unwrap_or_default(),
         ));
+        let result_of = |server_id: u64| format!("{RESULT_PREFIX}{server_id}");
+        let own = result_of(self.replica.raft().server_id());
         match result {
             Ok(time) => patch.extend([
                 step("add", LAST_ANNOTATION, &time.to_string()),
-                step("add", FAILURE_ANNOTATION, ""),
+                step("add", &own, ""),
             ]),
             Err(why) => patch.push(step(
                 "add",
-                FAILURE_ANNOTATION,
+                &own,
                 &format!("on server {}, {why}", self.server_name),
             )),
+        }
+        // The failure of a server that has left would otherwise stay for ever.
+        let members = self.replica.raft().members().servers;
+        let has_left = |id: &u64| !members.iter().any(|member| member.server_id == *id);
+        for id in self.results().into_keys().filter(has_left) {
+            // Another server may remove it first, and the removal of a missing value would fail.
+            patch.extend([
+                step("add", &result_of(id), ""),
+                step("remove", &result_of(id), ""),
+            ]);
         }
         let request = PatchRequest {
             kind: api::Kind::from(Kind::Namespace).into(),

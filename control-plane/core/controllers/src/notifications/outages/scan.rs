@@ -121,6 +121,7 @@ fn has_time_to_start(object: &Object, pod: &Pod, now: Time) -> bool {
 fn kind_of(snapshot: &Snapshot, object: &Object, problem: &Problem, cause: Cause) -> Option<OutageKind> {
     let has_failed = problem.severity == Severity::Failed;
     match object.kind() {
+        Kind::Namespace if !has_failed => None,
         Kind::Namespace => {
             (snapshot.entry_format() >= BACKUP_OUTAGE_FORMAT).then_some(OutageKind::BackupOverdue)
         }

@@ -52,7 +52,7 @@ impl ClaimFacts {
         match self.backup_cron_job {
             Some(_) => format!("bosun volume restore {name} -n {namespace}"),
             None => format!(
-                "# No backup is known. To go on without the data: bosun delete pvc {name} -n {namespace}"
+                "# No backup is known. To go on without the data, run `bosun delete pvc {name} -n {namespace} --wait=false`, and delete its pods"
             ),
         }
     }

@@ -29,10 +29,10 @@ use crate::rehearsal;
 use crate::state::{Snapshot, Write};
 
 /// What a user can do if the node with the data may never come back.
-const WITHOUT_DATA: &str = "If the claim has a backup, use `bosun volume restore`. To go on without the data, delete the claim and \
-                            create it again.";
+const WITHOUT_DATA: &str = "If the claim has a backup, use `bosun volume restore`. To go on without the data, delete the claim and its pods, and \
+                            create the claim again.";
 const WITHOUT_NODE: &str = "If the machine is lost, make sure that it is off, say so with `bosun declare-off`, and use `bosun volume \
-                            restore`. To go on without the data instead, delete the claim and create it again.";
+                            restore`. To go on without the data instead, delete the claim and its pods, and create the claim again.";
 
 /// The claims of a pod, and the volumes that they have or can get.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -18,6 +18,11 @@ use bosun_runtime::linux::proc::read_proc;
 use clap::Args as ClapArgs;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How long a server that seems silent gets to answer.
+const SETTLE_MAX: Duration = Duration::from_secs(10);
 
 /// The arguments of `cluster leave`.
 #[derive(Debug, ClapArgs)]
@@ -110,7 +115,7 @@ impl Departure<'_> {
             .filter(|stored| !stored.is_removed)
         {
             let advice = "If the cluster is gone, add --without-cluster";
-            let servers = client.servers().await.map_err(explain).context(advice)?.servers;
+            let servers = servers_by_leader(client).await.context(advice)?;
             own = servers
                 .iter()
                 .find(|server| server.server_id == stored.server_id)
@@ -221,6 +226,8 @@ impl Departure<'_> {
         for file in [SERVER_FILE, AGENT_FILE] {
             kept.extend(retirement::of_file(self.context, Path::new(file))?);
         }
+        let key = Path::new(crate::verbs::daily_backups::KEY_FILE);
+        kept.extend(self.context.host.disk.read(key).ok().map(|_| key.to_owned()));
         print_line("This machine belongs to no cluster now, and can join one.")?;
         if self.args.without_cluster {
             print_line(&format!(
@@ -241,6 +248,19 @@ impl Departure<'_> {
             ))?;
         }
         Ok(())
+    }
+}
+
+/// Only a leader knows which servers answer, and a busy cluster may have none for a moment.
+async fn servers_by_leader(client: &Client) -> Result<Vec<ServerEntry>> {
+    let begun = Instant::now();
+    loop {
+        let servers = client.servers().await.map_err(explain)?.servers;
+        let is_settled = servers.iter().any(|server| server.leader) && !servers.iter().any(is_silent);
+        if is_settled || begun.elapsed() >= SETTLE_MAX {
+            return Ok(servers);
+        }
+        sleep(SETTLE_MAX / 20).await;
     }
 }
 

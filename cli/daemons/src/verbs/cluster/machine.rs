@@ -57,6 +57,10 @@ impl Machine {
         let network_obstacles = network_checks.into_iter().filter_map(Result::err);
         let file_systems = read_proc(disk, "/proc/filesystems").unwrap_or_default();
         let server_address = wanted.server.as_ref().map(|server| server.address);
+        // A server that this machine replaces may have had its address.
+        let own = wanted.server.as_ref().map(super::settings::Server::advertised);
+        let mut silent_servers = sight.silent_servers.clone();
+        silent_servers.retain(|server| Some(server) != own.as_ref());
         Self {
             kernel: rustix::system::uname().release().to_string_lossy().into_owned(),
             has_overlayfs: file_systems.contains("\toverlay\n") || has_module(disk, "overlay").await,
@@ -68,7 +72,7 @@ impl Machine {
             is_server_locked_out: wanted.server.is_some() && can_only_root_enter(PARENT_DIRECTORY),
             has_ufw: is_ufw_enabled(disk),
             has_firewalld: systemd::is_active("firewalld").await,
-            silent_servers: sight.silent_servers.clone(),
+            silent_servers,
             is_clock_synchronized: systemd::is_clock_synchronized().await,
             clock_ahead_seconds: sight.clock_ahead_seconds,
             has_certificates: !rustls_native_certs::load_native_certs().certs.is_empty(),

@@ -7,7 +7,7 @@ use bosun_proto::api::job_event::Event;
 use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{
     CancelJobRequest, CancelJobResponse, FollowJobRequest, JobCommand, JobEvent, JobResult, RunJobRequest,
-    StartJobResponse, WaitForJobRequest,
+    StartJobResponse, TriggerRequest, TriggerResponse, WaitForJobRequest,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -82,6 +82,15 @@ impl Client {
                 return result;
             }
         }
+    }
+
+    /// Asks for a run of a CronJob or of its pipeline, which starts when `concurrencyPolicy` allows it.
+    pub async fn trigger(&self, request: TriggerRequest) -> Result<TriggerResponse, ApiError> {
+        self.call_once(request, |request| {
+            let mut jobs = self.jobs();
+            async move { jobs.trigger(request).await }
+        })
+        .await
     }
 
     /// Deletes a Job unless it has ended. Its pods get their grace period.

@@ -14,7 +14,7 @@ const TASKS: &[(&str, &[&str])] = &[
     ),
     (
         "Keep Jobs going",
-        &["trigger", "stop", "retry", "suspend", "resume"],
+        &["trigger", "stop", "retry", "suspend", "resume", "pause"],
     ),
     (
         "Deploy and change",

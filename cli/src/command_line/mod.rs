@@ -113,6 +113,8 @@ pub(crate) enum Verb {
     Suspend(verbs::suspend::Args),
     /// Resume what `bosun suspend` has suspended
     Resume(verbs::suspend::Args),
+    /// Hold all CronJobs for a time, for maintenance
+    Pause(verbs::pause::Args),
     /// Keep new pods away from nodes
     Cordon(verbs::cordon::Args),
     /// Let nodes take new pods again
@@ -195,6 +197,7 @@ impl Verb {
             | Self::Retry(_)
             | Self::Suspend(_)
             | Self::Resume(_)
+            | Self::Pause(_)
             | Self::Cordon(_)
             | Self::Uncordon(_)
             | Self::DeclareOff(_)
@@ -312,6 +315,9 @@ mod tests {
         "stop pipeline/x --run x-1",
         "trigger cronjob/x --from 2026-01-01 --again",
         "suspend cronjobs --all",
+        "pause -A --for 2h --reason upgrade",
+        "pause a b --end",
+        "logs --grep error",
         "resume cronjob/x job/y",
         "events",
         "events --for job/x --types=Warning,Normal -w --no-headers",

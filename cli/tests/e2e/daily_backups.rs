@@ -56,9 +56,9 @@ fn an_existing_key_stays_in_use_on_all_servers_and_after_a_rotation() {
     }
 
     // Each server has uploaded its backup when the command returns.
-    files_in(&cluster, "share")
-        .iter()
-        .for_each(|file| fs::remove_file(file).unwrap());
+    for file in files_in(&cluster, "share") {
+        fs::remove_file(file).unwrap();
+    }
     cluster.ok(&daily);
     assert_eq!(files_in(&cluster, "share").len(), 2);
     // The success of one server does not hide the failure of the other.

@@ -174,7 +174,7 @@ fn what_pods_said_is_there_when_they_are_gone() {
     });
     cluster
         .bosun("logs job/never --all")
-        .refused(&["job.batch/never", "nothing is kept"]);
+        .refused(&["job/never", "nothing is kept"]);
 }
 
 #[test]

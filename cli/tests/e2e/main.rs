@@ -23,6 +23,7 @@ mod crontab;
 mod crowded_node;
 mod custom_objects;
 mod daily_backups;
+mod daily_use;
 mod deployments;
 mod devices;
 mod durability;

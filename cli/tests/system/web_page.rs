@@ -375,3 +375,32 @@ fn loaded_page(browser: &str, place: &TestDirectory, address: &str) -> String {
         .args([&*profile, "--dump-dom", address]);
     Program::start(command, address, "").end().succeeded()
 }
+
+#[test]
+fn a_run_with_parameters_waits_for_a_window_and_its_failure_stays_in_the_night() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let mut invoices = cron_job(
+        "invoices",
+        "@yearly",
+        "echo \"no address for $WHO\"; [ $WHO = all ]",
+    );
+    invoices["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "WHO", "value": "all"}]);
+    cluster.apply(invoices);
+    cluster.ok("pause --for 1h --reason upgrade");
+    let mut tab = overview(browser, &cluster);
+    tab.shows(&["are paused until", "by bosun:owner: upgrade"]);
+    tab.click("invoices").click("Run now").shows(&["WHO"]);
+    tab.evaluate("document.querySelector('dialog input').value = '<b>42'");
+    tab.click("Run").shows(&["Warning: the run waits"]);
+    cluster.ok("pause --end");
+    tab.shows(&["Peak memory", "Failed"]);
+    cluster.ok("trigger invoices");
+    cluster.wait("cronjob/invoices", "jsonpath={.status.lastSuccessfulTime}");
+    tab.go("#/").shows(&[
+        "Failed in the last 24 hours",
+        "exit code 1",
+        "no address for <b>42",
+    ]);
+}

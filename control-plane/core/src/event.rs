@@ -5,7 +5,7 @@
 use bosun_proto::core_v1::{Event, EventSource, ObjectReference};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Object};
+use bosun_proto::{Key, Kind, Object, Shared};
 
 use crate::kinds::custom_resource_definition::Version;
 use crate::plan::{Note, Plan};
@@ -40,6 +40,7 @@ pub fn record_from_node(snapshot: &Snapshot, note: &Note, component: &str, node:
         let mut again = stored.as_ref().clone();
         again.count += 1;
         again.last_timestamp = Some(now);
+        again.related = related(note);
         return Write::replace(&Object::from(stored.clone()), again);
     }
     let uid = derived_uid(&note.uid, &name, snapshot.version());
@@ -124,9 +125,20 @@ fn new_event(
         reason: note.reason.clone(),
         message: note.message.clone(),
         r#type: if note.warning { "Warning" } else { "Normal" }.to_owned(),
+        action: note.failed_pod.iter().map(|pod| pod.reason.as_str()).collect(),
+        related: related(note),
         ..first_from(source, now)
     }
     .into()
+}
+
+fn related(note: &Note) -> Option<Shared<ObjectReference>> {
+    let node = ObjectReference {
+        kind: Kind::Node.info().kind.to_owned(),
+        name: note.failed_pod.as_ref()?.node.clone(),
+        ..ObjectReference::default()
+    };
+    Some(node.into())
 }
 
 fn reference(snapshot: &Snapshot, about: &Key, uid: &str) -> ObjectReference {
@@ -145,7 +157,7 @@ fn reference(snapshot: &Snapshot, about: &Key, uid: &str) -> ObjectReference {
 
 #[cfg(test)]
 mod tests {
-    use bosun_proto::{Kind, Resource as _};
+    use bosun_proto::Resource as _;
 
     use super::*;
     use crate::state::{Command, Machine, Outcome};
@@ -159,6 +171,7 @@ mod tests {
             reason: "NodeReady".into(),
             message: message.into(),
             warning: false,
+            failed_pod: None,
         };
         let default = bosun_proto::core_v1::Namespace {
             metadata: Some(ObjectMeta {

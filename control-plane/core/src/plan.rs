@@ -74,6 +74,7 @@ impl Plan {
             reason,
             message,
             warning,
+            failed_pod: None,
         });
     }
 
@@ -96,6 +97,17 @@ pub struct Note {
     pub message: String,
     /// Type Warning rather than Normal.
     pub warning: bool,
+    /// The pod whose failure it tells, if that pod is deleted.
+    pub failed_pod: Option<FailedPod>,
+}
+
+/// What an Event keeps of a failed pod in fields, so that no decision has to read its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedPod {
+    /// Its node, which becomes the Event's `related`.
+    pub node: String,
+    /// The reason in its status, which becomes the Event's `action`.
+    pub reason: String,
 }
 
 impl Note {

@@ -364,6 +364,8 @@ async fn routes(
     let agents = node_agents(replica, sessions, host, config, pod_keys.clone());
     let (heartbeats, requests) = (Arc::clone(&agents.heartbeats), agents.requests.clone());
     let logs = Logs::new(replica, &requests, &agents.log_relays, &retained_logs);
+    let quoting = crate::api::last_lines::run(replica.clone(), logs.clone());
+    bosun_host::spawn(end.clone().run_until_cancelled_owned(quoting));
     let pod_streams = PodStreams::new(replica.clone(), requests.clone(), agents.rendezvous.clone());
     let pod_connector = PodConnector::new(replica, host, &pod_streams);
     let ports = pod_connector.clone().for_webhooks();

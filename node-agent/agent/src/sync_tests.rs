@@ -51,6 +51,7 @@ fn ended(exit_code: i32, reason: &str) -> Ended {
         started_at: Some(at(0)),
         finished_at: at(1),
         silent: false,
+        usage: None,
     }
 }
 

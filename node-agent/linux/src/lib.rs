@@ -15,6 +15,7 @@ mod signal;
 mod spawn;
 mod tun;
 mod unshare;
+mod wait;
 pub mod watchdog;
 
 pub use self::exec::exec_without_shell;
@@ -26,3 +27,4 @@ pub use self::signal::send_signal;
 pub use self::spawn::Spawn;
 pub use self::tun::open_tun;
 pub use self::unshare::unshare;
+pub use self::wait::{Reaped, own_peak_memory, reap};

@@ -2,6 +2,7 @@
 
 use bosun_host::WallTime;
 pub use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_SHUTDOWN};
+use serde::{Deserialize, Serialize};
 
 /// The exit code of a container that was killed, as shells report it: 128 + SIGKILL.
 pub const KILLED: i32 = 137;
@@ -40,6 +41,43 @@ pub struct Ended {
     pub finished_at: WallTime,
     /// It certainly wrote no output. False if that is unknown.
     pub silent: bool,
+    /// What it has used; absent if that was not measured.
+    pub usage: Option<TotalUsage>,
+}
+
+/// What a container has used from its start to its end. The journal stores it, so the field names are part of that format.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TotalUsage {
+    /// CPU time.
+    pub cpu_millis: u64,
+    /// The most memory in use at one time, without the page cache.
+    pub peak_memory_bytes: u64,
+    /// The amounts are only from samples, so the real ones may be higher.
+    pub is_sampled: bool,
+    /// The real peak may be lower, because the process may have inherited it from its parent.
+    pub is_memory_upper_bound: bool,
+}
+
+impl TotalUsage {
+    /// The usage of two runs, one after the other.
+    #[must_use]
+    pub fn then(self, later: Self) -> Self {
+        let larger = std::cmp::max_by_key(self, later, |usage| usage.peak_memory_bytes);
+        Self {
+            cpu_millis: self.cpu_millis + later.cpu_millis,
+            is_sampled: self.is_sampled || later.is_sampled,
+            ..larger
+        }
+    }
+
+    /// The usage of two containers that run at the same time.
+    #[must_use]
+    pub fn beside(self, other: Self) -> Self {
+        Self {
+            peak_memory_bytes: self.peak_memory_bytes + other.peak_memory_bytes,
+            ..self.then(other)
+        }
+    }
 }
 
 impl Ended {
@@ -53,6 +91,7 @@ impl Ended {
             started_at,
             finished_at,
             silent: false,
+            usage: None,
         }
     }
 
@@ -116,6 +155,7 @@ impl StartError {
             started_at: None,
             finished_at: now,
             silent: false,
+            usage: None,
         }
     }
 }

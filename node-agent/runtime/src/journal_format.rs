@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::container::ContainerId;
 use crate::error::RuntimeError;
-use crate::exit::Ended;
+use crate::exit::{Ended, TotalUsage};
 use crate::linux::leftovers::{ProcessMark, SessionMark};
 
 /// The version of the format. Files of any other version are refused.
@@ -70,6 +70,8 @@ pub(crate) enum Line {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<i64>,
         at: i64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        usage: Option<TotalUsage>,
     },
     Finished {
         pod: Arc<str>,
@@ -112,6 +114,7 @@ impl JournalContent {
                 message,
                 from,
                 at,
+                usage,
             } => {
                 let ended = Ended {
                     exit_code: code,
@@ -121,6 +124,7 @@ impl JournalContent {
                     started_at: from.map(wall),
                     finished_at: wall(at),
                     silent: false,
+                    usage,
                 };
                 self.put(pod, container, run, RunRecord::Ended(ended));
             }
@@ -192,6 +196,7 @@ pub(crate) fn ended_line(id: &ContainerId, ended: &Ended) -> Line {
         message: ended.message.clone(),
         from: ended.started_at.map(nanoseconds),
         at: nanoseconds(ended.finished_at),
+        usage: ended.usage,
     }
 }
 

@@ -28,6 +28,7 @@ fn ended(exit_code: i32) -> Ended {
         started_at: Some(wall(5)),
         finished_at: wall(9),
         silent: false,
+        usage: None,
     }
 }
 

@@ -17,6 +17,7 @@ use crate::exit::{Ended, Expiry};
 use crate::fence::{Fence, Pause, Phase};
 use crate::journal::{Journal, RunRecord};
 use crate::linux::leftovers::ProcessMark;
+use crate::samples::Samples;
 
 /// How long containers may take to exit after SIGTERM when the runtime stops.
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -33,6 +34,7 @@ pub(crate) struct RunTable<C> {
     /// The runtime is stopping and starts nothing any more.
     stopping: AtomicBool,
     reports: OnceLock<Reports>,
+    pub(crate) samples: Samples,
 }
 
 struct State<C> {
@@ -99,6 +101,7 @@ impl<C> RunTable<C> {
             changed: Notify::new(),
             stopping: AtomicBool::new(false),
             reports: OnceLock::new(),
+            samples: Samples::default(),
         }
     }
 

@@ -13,7 +13,7 @@ use super::{TIMES, json};
 /// others are large and mostly absent, and would otherwise take their full size in every object. A path that ends at a message means
 /// all of its fields. With the last one, requests, answers and log entries point to their objects, instead of having a copy and
 /// the size of the largest kind.
-const SHARED: [&str; 17] = [
+const SHARED: [&str; 18] = [
     ".k8s.io.api.batch.v1.Job.spec",
     ".k8s.io.api.batch.v1.JobTemplateSpec.spec",
     ".k8s.io.api.core.v1.Pod.spec",
@@ -23,6 +23,7 @@ const SHARED: [&str; 17] = [
     ".k8s.io.api.core.v1.PodSpec.affinity",
     ".k8s.io.api.core.v1.PodSpec.dns_config",
     ".k8s.io.api.core.v1.PodStatus.extended_resource_claim_status",
+    ".k8s.io.api.core.v1.PodStatus.usage",
     ".k8s.io.api.core.v1.ContainerStatus.last_state",
     ".k8s.io.api.core.v1.Event.related",
     "security_context",

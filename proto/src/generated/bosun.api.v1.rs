@@ -2850,6 +2850,23 @@ pub struct FindJobRecordsRequest {
     /// Only Jobs that had ended at this version of the state; 0 for the present one.
     #[prost(uint64, tag = "7")]
     pub until_version: u64,
+    /// Only Jobs that ended at or after this time.
+    #[prost(message, optional, tag = "8")]
+    pub since: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// Only Jobs that were due or created at or before this time.
+    #[prost(message, optional, tag = "9")]
+    pub until: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// Also the due times without a Job that has ended. Without until_version, those that are still open come first: Jobs with the result
+    /// Running, and due times that wait or are suspended.
+    #[prost(bool, tag = "10")]
+    pub with_due_times: bool,
+    /// How many records of each CronJob to return at most; 0 for any number. Jobs without a CronJob count together, by namespace.
+    #[prost(uint32, tag = "11")]
+    pub limit_per_cron_job: u32,
 }
 impl ::prost::Name for FindJobRecordsRequest {
     const NAME: &'static str = "FindJobRecordsRequest";
@@ -2870,6 +2887,9 @@ pub struct FindJobRecordsResponse {
     /// There are older ones.
     #[prost(bool, tag = "2")]
     pub more: bool,
+    /// The request has asked for due times, and all servers account for them.
+    #[prost(bool, tag = "3")]
+    pub has_due_times: bool,
 }
 impl ::prost::Name for FindJobRecordsResponse {
     const NAME: &'static str = "FindJobRecordsResponse";
@@ -3289,6 +3309,64 @@ impl ::prost::Name for StartJobResponse {
         "/bosun.api.v1.StartJobResponse".into()
     }
 }
+/// Which CronJob to run.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TriggerRequest {
+    /// Empty: "default".
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub cron_job: ::prost::alloc::string::String,
+    /// Values for variables that the templates define without valueFrom. $(NAME) stays as it is.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub env: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Any text of up to 256 bytes that names this run. Requests with the same key start one run, as long as its Job or record exists.
+    #[prost(string, tag = "4")]
+    pub key: ::prost::alloc::string::String,
+    /// The time that the run is for, which containers find in BOSUN_DUE_TIME. Absent: now.
+    #[prost(message, optional, tag = "5")]
+    pub due_time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+}
+impl ::prost::Name for TriggerRequest {
+    const NAME: &'static str = "TriggerRequest";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.TriggerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.TriggerRequest".into()
+    }
+}
+/// The run that the request has asked for, now or earlier.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TriggerResponse {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// The name of the CronJob's Job in that run.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// False if an earlier request has asked for it.
+    #[prost(bool, tag = "3")]
+    pub created: bool,
+    /// For example, that the run waits for a maintenance window.
+    #[prost(string, repeated, tag = "4")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for TriggerResponse {
+    const NAME: &'static str = "TriggerResponse";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.TriggerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.TriggerResponse".into()
+    }
+}
 /// Which Job to follow.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FollowJobRequest {
@@ -3517,7 +3595,7 @@ pub struct ContainerExit {
     /// 128 + the signal if a signal has ended it.
     #[prost(int32, tag = "2")]
     pub exit_code: i32,
-    /// One word, such as Completed, Error or OOMKilled.
+    /// One word, such as Completed, Error, OOMKilled or Evicted.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -3541,7 +3619,7 @@ pub struct JobResult {
     /// Why it failed, in one word, such as BackoffLimitExceeded.
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
-    /// Why it failed, in a sentence.
+    /// Why it failed, in a sentence that begins with the cause.
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
     /// How many of its pods have succeeded.
@@ -3556,6 +3634,9 @@ pub struct JobResult {
     /// The exit code of that pod: the first that is not 0, if one of its containers has failed. Absent if none has ended.
     #[prost(int32, optional, tag = "7")]
     pub exit_code: ::core::option::Option<i32>,
+    /// What has made it fail, in one word: OOMKilled, Evicted, Error, the reason why a node refused the pod, or else its reason.
+    #[prost(string, tag = "8")]
+    pub cause: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `JobResult`.
 pub mod job_result {
@@ -3818,6 +3899,31 @@ pub mod jobs_client {
             req.extensions_mut().insert(GrpcMethod::new("bosun.api.v1.Jobs", "Cancel"));
             self.inner.unary(req, path, codec).await
         }
+        /// Asks for a run of a CronJob, or of its whole pipeline, as `bosun trigger` does. The run obeys concurrencyPolicy, so its Job may be
+        /// created later. Until then, Follow and Wait answer NOT_FOUND.
+        pub async fn trigger(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TriggerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TriggerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.api.v1.Jobs/Trigger",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("bosun.api.v1.Jobs", "Trigger"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3877,6 +3983,12 @@ pub mod jobs_server {
             tonic::Response<super::CancelJobResponse>,
             tonic::Status,
         >;
+        /// Asks for a run of a CronJob, or of its whole pipeline, as `bosun trigger` does. The run obeys concurrencyPolicy, so its Job may be
+        /// created later. Until then, Follow and Wait answer NOT_FOUND.
+        async fn trigger(
+            &self,
+            request: tonic::Request<super::TriggerRequest>,
+        ) -> std::result::Result<tonic::Response<super::TriggerResponse>, tonic::Status>;
     }
     /// Runs a Job, and tells everything about it until it has ended.
     ///
@@ -4164,6 +4276,49 @@ pub mod jobs_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bosun.api.v1.Jobs/Trigger" => {
+                    #[allow(non_camel_case_types)]
+                    struct TriggerSvc<T: Jobs>(pub Arc<T>);
+                    impl<T: Jobs> tonic::server::UnaryService<super::TriggerRequest>
+                    for TriggerSvc<T> {
+                        type Response = super::TriggerResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TriggerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Jobs>::trigger(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TriggerSvc(inner);
                         let codec = crate::codec::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

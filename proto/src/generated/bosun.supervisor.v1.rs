@@ -992,6 +992,9 @@ pub struct Ended {
     /// It has surely written nothing. Supervisors from before this field leave it open.
     #[prost(bool, tag = "7")]
     pub silent: bool,
+    /// Absent if it was not measured.
+    #[prost(message, optional, tag = "8")]
+    pub usage: ::core::option::Option<TotalUsage>,
 }
 impl ::prost::Name for Ended {
     const NAME: &'static str = "Ended";
@@ -1001,6 +1004,28 @@ impl ::prost::Name for Ended {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.Ended".into()
+    }
+}
+/// What a container has used from its start to its end.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TotalUsage {
+    #[prost(uint64, tag = "1")]
+    pub cpu_millis: u64,
+    #[prost(uint64, tag = "2")]
+    pub peak_memory_bytes: u64,
+    #[prost(bool, tag = "3")]
+    pub is_sampled: bool,
+    #[prost(bool, tag = "4")]
+    pub is_memory_upper_bound: bool,
+}
+impl ::prost::Name for TotalUsage {
+    const NAME: &'static str = "TotalUsage";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.TotalUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.TotalUsage".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -58,6 +58,8 @@ implement_grpc_message!(crate::generated::bosun::api::v1::ShareDataKeysResponse)
 implement_grpc_message!(crate::generated::bosun::api::v1::StartJobResponse);
 implement_grpc_message!(crate::generated::bosun::api::v1::TransferLeaderRequest);
 implement_grpc_message!(crate::generated::bosun::api::v1::TransferLeaderResponse);
+implement_grpc_message!(crate::generated::bosun::api::v1::TriggerRequest);
+implement_grpc_message!(crate::generated::bosun::api::v1::TriggerResponse);
 implement_grpc_message!(crate::generated::bosun::api::v1::UpdateRequest);
 implement_grpc_message!(crate::generated::bosun::api::v1::UploadImageRequest);
 implement_grpc_message!(crate::generated::bosun::api::v1::UploadImageResponse);

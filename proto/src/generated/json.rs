@@ -867,61 +867,6 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImageCopy);
-impl crate::json::Message for crate::generated::k8s::io::api::records::v1::JobRecord {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"cronJob" => self.cron_job = ReadJson::read(value, unknown)?,
-"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
-"startTime" => self.start_time = ReadJson::read(value, unknown)?,
-"endTime" => self.end_time = ReadJson::read(value, unknown)?,
-"result" => self.result = ReadJson::read(value, unknown)?,
-"reason" => self.reason = ReadJson::read(value, unknown)?,
-"message" => self.message = ReadJson::read(value, unknown)?,
-"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
-"failed" => self.failed = ReadJson::read(value, unknown)?,
-"pod" => self.pod = ReadJson::read(value, unknown)?,
-"node" => self.node = ReadJson::read(value, unknown)?,
-"exitCode" => self.exit_code = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "cronJob", &self.cron_job)?;
-crate::json::write_entry(map, "dueTime", &self.due_time)?;
-crate::json::write_entry(map, "startTime", &self.start_time)?;
-crate::json::write_entry(map, "endTime", &self.end_time)?;
-crate::json::write_entry(map, "result", &self.result)?;
-crate::json::write_entry(map, "reason", &self.reason)?;
-crate::json::write_entry(map, "message", &self.message)?;
-crate::json::write_entry(map, "succeeded", &self.succeeded)?;
-crate::json::write_entry(map, "failed", &self.failed)?;
-crate::json::write_entry(map, "pod", &self.pod)?;
-crate::json::write_entry(map, "node", &self.node)?;
-crate::json::write_entry(map, "exitCode", &self.exit_code)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::JobRecord);
-impl crate::times::Times for crate::generated::k8s::io::api::records::v1::JobRecord {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-crate::times::drop_zero_time(&mut self.start_time);
-crate::times::drop_zero_time(&mut self.end_time);
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-|| crate::times::is_finer(self.start_time)
-|| crate::times::is_finer(self.end_time)
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-crate::times::cut(&mut self.start_time);
-crate::times::cut(&mut self.end_time);
-}
-}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::AwsElasticBlockStoreVolumeSource {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4522,6 +4467,7 @@ match field {
 "nodeAllocatableResourceClaimStatuses" => self.node_allocatable_resource_claim_statuses = ReadJson::read(value, unknown)?,
 "volumeHealth" => self.volume_health = ReadJson::read(value, unknown)?,
 "onNodeLoss" => self.on_node_loss = ReadJson::read(value, unknown)?,
+"usage" => self.usage = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -4550,6 +4496,7 @@ crate::json::write_entry(map, "resources", &self.resources)?;
 crate::json::write_entry(map, "nodeAllocatableResourceClaimStatuses", &self.node_allocatable_resource_claim_statuses)?;
 crate::json::write_entry(map, "volumeHealth", &self.volume_health)?;
 crate::json::write_entry(map, "onNodeLoss", &self.on_node_loss)?;
+crate::json::write_entry(map, "usage", &self.usage)?;
 Ok(())
 }
 }
@@ -4580,6 +4527,30 @@ self.ephemeral_container_statuses.cut_times();
 self.volume_health.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::RunUsage {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"startMillis" => self.start_millis = ReadJson::read(value, unknown)?,
+"durationMillis" => self.duration_millis = ReadJson::read(value, unknown)?,
+"cpuMillis" => self.cpu_millis = ReadJson::read(value, unknown)?,
+"peakMemoryBytes" => self.peak_memory_bytes = ReadJson::read(value, unknown)?,
+"sampled" => self.sampled = ReadJson::read(value, unknown)?,
+"memoryIsUpperBound" => self.memory_is_upper_bound = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "startMillis", &self.start_millis)?;
+crate::json::write_entry(map, "durationMillis", &self.duration_millis)?;
+crate::json::write_entry(map, "cpuMillis", &self.cpu_millis)?;
+crate::json::write_entry(map, "peakMemoryBytes", &self.peak_memory_bytes)?;
+crate::json::write_entry(map, "sampled", &self.sampled)?;
+crate::json::write_entry(map, "memoryIsUpperBound", &self.memory_is_upper_bound)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::RunUsage);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::NodeLossPolicy {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -6373,6 +6344,93 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions);
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::JobRecord {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"cronJob" => self.cron_job = ReadJson::read(value, unknown)?,
+"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
+"startTime" => self.start_time = ReadJson::read(value, unknown)?,
+"endTime" => self.end_time = ReadJson::read(value, unknown)?,
+"result" => self.result = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
+"failed" => self.failed = ReadJson::read(value, unknown)?,
+"pod" => self.pod = ReadJson::read(value, unknown)?,
+"node" => self.node = ReadJson::read(value, unknown)?,
+"exitCode" => self.exit_code = ReadJson::read(value, unknown)?,
+"cause" => self.cause = ReadJson::read(value, unknown)?,
+"attempts" => self.attempts = ReadJson::read(value, unknown)?,
+"usage" => self.usage = ReadJson::read(value, unknown)?,
+"unmeasuredPods" => self.unmeasured_pods = ReadJson::read(value, unknown)?,
+"waitSeconds" => self.wait_seconds = ReadJson::read(value, unknown)?,
+"parameters" => self.parameters = ReadJson::read(value, unknown)?,
+"dueTimes" => self.due_times = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "cronJob", &self.cron_job)?;
+crate::json::write_entry(map, "dueTime", &self.due_time)?;
+crate::json::write_entry(map, "startTime", &self.start_time)?;
+crate::json::write_entry(map, "endTime", &self.end_time)?;
+crate::json::write_entry(map, "result", &self.result)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "succeeded", &self.succeeded)?;
+crate::json::write_entry(map, "failed", &self.failed)?;
+crate::json::write_entry(map, "pod", &self.pod)?;
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "exitCode", &self.exit_code)?;
+crate::json::write_entry(map, "cause", &self.cause)?;
+crate::json::write_entry(map, "attempts", &self.attempts)?;
+crate::json::write_entry(map, "usage", &self.usage)?;
+crate::json::write_entry(map, "unmeasuredPods", &self.unmeasured_pods)?;
+crate::json::write_entry(map, "waitSeconds", &self.wait_seconds)?;
+crate::json::write_entry(map, "parameters", &self.parameters)?;
+crate::json::write_entry(map, "dueTimes", &self.due_times)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::JobRecord);
+impl crate::times::Times for crate::generated::k8s::io::api::records::v1::JobRecord {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+crate::times::drop_zero_time(&mut self.start_time);
+crate::times::drop_zero_time(&mut self.end_time);
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| crate::times::is_finer(self.start_time)
+|| crate::times::is_finer(self.end_time)
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+crate::times::cut(&mut self.start_time);
+crate::times::cut(&mut self.end_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::DueTimes {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"last" => self.last = ReadJson::read(value, unknown)?,
+"count" => self.count = ReadJson::read(value, unknown)?,
+"estimated" => self.estimated = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "last", &self.last)?;
+crate::json::write_entry(map, "count", &self.count)?;
+crate::json::write_entry(map, "estimated", &self.estimated)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::DueTimes);
 impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -10345,6 +10403,7 @@ match field {
 "secretName" => self.secret_name = ReadJson::read(value, unknown)?,
 "format" => self.format = ReadJson::read(value, unknown)?,
 "cronJobName" => self.cron_job_name = ReadJson::read(value, unknown)?,
+"includeOutput" => self.include_output = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -10353,6 +10412,7 @@ fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
 crate::json::write_entry(map, "secretName", &self.secret_name)?;
 crate::json::write_entry(map, "format", &self.format)?;
 crate::json::write_entry(map, "cronJobName", &self.cron_job_name)?;
+crate::json::write_entry(map, "includeOutput", &self.include_output)?;
 Ok(())
 }
 }
@@ -10417,6 +10477,7 @@ match field {
 "untoldSince" => self.untold_since = ReadJson::read(value, unknown)?,
 "toldTime" => self.told_time = ReadJson::read(value, unknown)?,
 "reason" => self.reason = ReadJson::read(value, unknown)?,
+"lastLine" => self.last_line = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -10434,6 +10495,7 @@ crate::json::write_entry(map, "endTime", &self.end_time)?;
 crate::json::write_entry(map, "untoldSince", &self.untold_since)?;
 crate::json::write_entry(map, "toldTime", &self.told_time)?;
 crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "lastLine", &self.last_line)?;
 Ok(())
 }
 }

@@ -3865,6 +3865,9 @@ pub struct PodStatus {
     /// Kubernetes will not need.
     #[prost(message, optional, tag = "1000")]
     pub on_node_loss: ::core::option::Option<NodeLossPolicy>,
+    /// What its containers have used, once it has ended. Bosun's own.
+    #[prost(message, optional, boxed, tag = "1001")]
+    pub usage: ::core::option::Option<crate::shared::Shared<RunUsage>>,
 }
 impl ::prost::Name for PodStatus {
     const NAME: &'static str = "PodStatus";
@@ -3874,6 +3877,38 @@ impl ::prost::Name for PodStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.PodStatus".into()
+    }
+}
+/// What a pod or a Job has used from its start to its end. Bosun's own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunUsage {
+    /// When the first container started, in milliseconds since 1970 by the clock of its node.
+    #[prost(int64, tag = "1")]
+    pub start_millis: i64,
+    /// The time from then until the last container ended.
+    #[prost(int64, tag = "2")]
+    pub duration_millis: i64,
+    /// CPU time, in user and kernel mode.
+    #[prost(int64, tag = "3")]
+    pub cpu_millis: i64,
+    /// The most memory in use at one time, without the page cache. Of a Job, that of its largest pod. 0 if it is unknown.
+    #[prost(int64, tag = "4")]
+    pub peak_memory_bytes: i64,
+    /// CPU time and memory are from samples every 15 s, so the real amounts may be higher.
+    #[prost(bool, tag = "5")]
+    pub sampled: bool,
+    /// The real peak may be lower, because the kernel's figure includes the memory of the process that started the container.
+    #[prost(bool, tag = "6")]
+    pub memory_is_upper_bound: bool,
+}
+impl ::prost::Name for RunUsage {
+    const NAME: &'static str = "RunUsage";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.RunUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.RunUsage".into()
     }
 }
 /// What happens to a pod when its node is cut off from the servers. Bosun's own.

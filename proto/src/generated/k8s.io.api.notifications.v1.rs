@@ -57,6 +57,9 @@ pub struct NotificationSpec {
     /// BOSUN_MESSAGE of its containers have the text.
     #[prost(string, tag = "3")]
     pub cron_job_name: ::prost::alloc::string::String,
+    /// Whether a message about a run that has failed or hangs quotes its last line of output. The status then has that line, too.
+    #[prost(bool, tag = "4")]
+    pub include_output: bool,
 }
 impl ::prost::Name for NotificationSpec {
     const NAME: &'static str = "NotificationSpec";
@@ -161,6 +164,9 @@ pub struct Problem {
     /// WorkloadDown.
     #[prost(string, tag = "12")]
     pub reason: ::prost::alloc::string::String,
+    /// The last line of output of the run, with includeOutput. Absent until a server has looked for it.
+    #[prost(string, optional, tag = "13")]
+    pub last_line: ::core::option::Option<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Problem {
     const NAME: &'static str = "Problem";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bosun_proto::api::FindJobRecordsRequest;
+use bosun_proto::api::{FindJobRecordsRequest, TriggerRequest};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind};
 use http::Method;
@@ -52,6 +52,68 @@ async fn a_deleted_job_has_a_record() {
     assert_eq!(
         (&cells[0], &cells[4]),
         (&json!("nothing-to-do"), &json!("Complete"))
+    );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_key_triggers_one_run_whose_record_has_the_parameters() {
+    let server = TestServer::start().await;
+    let mut spec = job("")["spec"].clone();
+    spec["completions"] = json!(0);
+    spec["template"]["spec"]["containers"][0]["env"] = json!([{"name": "WHO", "value": "all"}]);
+    let spec = json!({"schedule": "@yearly", "successfulJobsHistoryLimit": 0, "jobTemplate": {"spec": spec}});
+    let cron_job =
+        json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "bill"}, "spec": spec});
+    server.create(cron_job).await;
+    let request = |name: &str, key: &str| TriggerRequest {
+        cron_job: "bill".into(),
+        env: [(name.to_owned(), key.to_owned())].into(),
+        key: key.into(),
+        ..TriggerRequest::default()
+    };
+    let refusal = soon(server.client.trigger(request("WHAT", "one")))
+        .await
+        .unwrap_err();
+    assert!(refusal.to_string().contains("no variable"), "{refusal}");
+    let find = async |request| {
+        soon(server.client.job_records(request))
+            .await
+            .expect("an answer")
+            .records
+    };
+    for key in ["one", "two"] {
+        let first = soon(server.client.trigger(request("WHO", key)))
+            .await
+            .expect("a run");
+        let recorded = async {
+            loop {
+                let again = server
+                    .client
+                    .trigger(request("WHO", key))
+                    .await
+                    .expect("the same run");
+                assert!(first.created && !again.created && again.name == first.name);
+                let wanted = FindJobRecordsRequest {
+                    job: first.name.clone(),
+                    ..FindJobRecordsRequest::default()
+                };
+                if let Some(record) = find(wanted).await.pop() {
+                    return record;
+                }
+            }
+        };
+        assert_eq!(soon(recorded).await.parameters["WHO"], key);
+    }
+    let latest = FindJobRecordsRequest {
+        limit_per_cron_job: 1,
+        ..FindJobRecordsRequest::default()
+    };
+    assert_eq!(find(FindJobRecordsRequest::default()).await.len(), 2);
+    let found = find(latest).await;
+    assert!(
+        found.len() == 1 && found[0].parameters["WHO"] == "two",
+        "{found:?}"
     );
     server.stop().await;
 }

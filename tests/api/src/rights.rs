@@ -411,7 +411,7 @@ fn object_calls(kind: Kind) -> Vec<(&'static str, &'static str, char, Vec<u8>)> 
 }
 
 /// The calls of the service Jobs, with the row that decides. The Job to be started is invalid.
-fn job_calls() -> [(&'static str, &'static str, char, Vec<u8>); 5] {
+fn job_calls() -> [(&'static str, &'static str, char, Vec<u8>); 6] {
     let run = api::RunJobRequest {
         work: Some(api::run_job_request::Work::Job(Default::default())),
         ..api::RunJobRequest::default()
@@ -426,6 +426,7 @@ fn job_calls() -> [(&'static str, &'static str, char, Vec<u8>); 5] {
         ("Follow", "pods/log", 'r', named.encode_to_vec()),
         ("Wait", "jobs.batch", 'r', named.encode_to_vec()),
         ("Cancel", "jobs.batch", 'w', named.encode_to_vec()),
+        ("Trigger", "cronjobs.batch", 'w', named.encode_to_vec()),
     ]
 }
 

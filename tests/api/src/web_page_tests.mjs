@@ -11,7 +11,7 @@ import {keyInput, pasteInput} from './keys.js';
 import {commandLine} from './manifest.js';
 import {learnProblems} from './problems.js';
 import {requested} from './resources.js';
-import {lastRetry, missingIndexes, retryOf, runNow} from './retry.js';
+import {lastRetry, missingIndexes, retryOf} from './retry.js';
 import {deploymentRevisions, goingBack, revisionsOf} from './revisions.js';
 import {Screen, SCROLLBACK_MAX} from './screen.js';
 import {
@@ -117,7 +117,6 @@ assert.deepEqual(
 assert.ok(failed.spec.selector, 'the old Job stays as it is');
 const long = retryOf({...failed, metadata: {...failed.metadata, name: `${'a'.repeat(52)}-29453761`}}, []);
 assert.ok(long.metadata.name.length <= 57 && long.metadata.name.endsWith('-29453761-retry-1'), long.metadata.name);
-assert.equal(runNow(cronJob, 0).metadata.ownerReferences[0].uid, 'c');
 // Like `bosun retry`, it goes on where the last retry ended. Anybody can write annotations that lead in a circle.
 const retried = (uid, of) => ({metadata: {uid, annotations: {'bosun.dev/retry-of': of}}});
 const [first, second] = [retried('r1', 'nightly-1'), retried('r2', 'r1')];

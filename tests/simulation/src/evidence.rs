@@ -90,6 +90,8 @@ pub(crate) struct Notes {
     pub(crate) seen: Vec<Seen>,
     /// At the end, once everything had converged.
     pub(crate) listed: Vec<Listed>,
+    /// What each server says at the end about the due times of the frequent CronJob.
+    pub(crate) due_times: BTreeMap<String, Vec<bosun_proto::records_v1::JobRecord>>,
     /// What the observer still waits for; empty once everything has converged.
     pub(crate) missing: Option<String>,
     pub(crate) lives: Vec<Life>,

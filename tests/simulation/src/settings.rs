@@ -15,6 +15,8 @@ pub(crate) const CONVERGENCE_MAX: Duration = Duration::from_secs(141);
 
 /// How often the CronJob is due.
 pub(crate) const CRON_PERIOD: Duration = Duration::from_secs(2);
+/// The CronJob with that period.
+pub(crate) const CRON_JOB: &str = "cron";
 /// The name of a CronJob whose period is [`LONGER_THAN_A_RUN`].
 pub(crate) const RARE_CRON_JOB: &str = "rare";
 /// Also the deadline of each Job, and its time to live. Only a wrong clock lets so much time pass.

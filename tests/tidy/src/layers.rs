@@ -36,7 +36,7 @@ const CORE: Layers = &[
     &["cel"],
     &["kinds"],
     &["state"],
-    &["daily_backups", "rehearsal"],
+    &["daily_backups", "maintenance_window", "rehearsal"],
     &["job_dependencies", "plan", "refusal", "volumes"],
     &["metrics", "scale"],
     &[
@@ -134,6 +134,7 @@ const RUNTIME: Layers = &[
         "journal",
         "journal_tests",
         "prepare",
+        "samples",
         "streams",
         "volumes",
     ],

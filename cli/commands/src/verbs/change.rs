@@ -2,11 +2,14 @@
 
 use anyhow::{Result, bail};
 use bosun_client::{Client, PatchKind, Written};
-use bosun_proto::{Key, Object};
+use bosun_proto::{Backoff, Key, Object};
 use serde_json::Value;
+use std::time::Duration;
 
-/// How often a change is made again.
-const ATTEMPTS_MAX: usize = 8;
+/// For how long a change is made again. A controller changes its object without a pause while it starts the runs of a backfill.
+const RETRY_TIMEOUT: Duration = Duration::from_mins(1);
+/// The pauses between the attempts.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(200));
 
 /// Changes an object by the merge patch that `patch_for` makes for its present state. `None` if there is nothing to change.
 pub(super) async fn change(
@@ -15,7 +18,9 @@ pub(super) async fn change(
     dry_run: bool,
     patch_for: impl Fn(&Object) -> Result<Option<Value>>,
 ) -> Result<Option<Written>> {
-    for _ in 0..ATTEMPTS_MAX {
+    let mut waited = Duration::ZERO;
+    let mut pauses = PAUSES;
+    while waited < RETRY_TIMEOUT {
         let current = client.get(key).await?;
         let Some(mut patch) = patch_for(&current)? else {
             return Ok(None);
@@ -27,6 +32,9 @@ pub(super) async fn change(
             Err(error) if error.is_conflict() => {}
             Err(error) => return Err(error.into()),
         }
+        let pause = pauses.next();
+        tokio::time::sleep(pause).await;
+        waited += pause;
     }
-    bail!("{key} changes all the time; gave up after {ATTEMPTS_MAX} attempts")
+    bail!("{key} changes all the time; try again later")
 }

@@ -20,6 +20,11 @@ pub(super) struct Choice {
 }
 
 impl Choice {
+    /// Whether an option chooses the objects, so that the user may not know them all.
+    pub(super) fn is_all(&self) -> bool {
+        self.all || self.selection.has_selector()
+    }
+
     /// The keys of the objects. `purpose` completes "name the pods to".
     ///
     /// # Errors
@@ -35,7 +40,7 @@ impl Choice {
         for target in target::resolve(client, words).await? {
             match target {
                 Target::Named(kind, name) => keys.push(kind.key(context.namespace(), &name)),
-                Target::All(kind) if self.selection.has_selector() || self.all => {
+                Target::All(kind) if self.is_all() => {
                     let found = client.list(&context.query(&kind, &self.selection)).await?;
                     keys.extend(
                         found

@@ -80,7 +80,7 @@ fn literal(text: &str) -> String {
     escaped
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
     let (name, value) = parts.ok_or("write it as NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))

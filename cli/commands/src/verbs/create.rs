@@ -17,6 +17,7 @@ use bosun_proto::{Kind, Object};
 use clap::{Args as ClapArgs, Subcommand};
 use serde_json::json;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The arguments of `create`.
 #[derive(Debug, ClapArgs)]
@@ -75,6 +76,9 @@ struct NewCronJob {
     /// The time zone of the schedule, such as Europe/Berlin [default: UTC]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
+    /// End a run that takes longer than this, such as 30m, so that it fails
+    #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
+    timeout: Option<Duration>,
     #[command(flatten)]
     pod: CommandPod,
     #[command(flatten)]
@@ -86,7 +90,10 @@ struct NewCronJob {
 
 impl NewCronJob {
     fn object(&self, namespace: &str) -> Result<Object> {
-        let job = self.pod.job_spec(&self.command)?;
+        let mut job = self.pod.job_spec(&self.command)?;
+        if let Some(timeout) = self.timeout.filter(|timeout| !timeout.is_zero()) {
+            job["activeDeadlineSeconds"] = json!(timeout.as_secs().max(1));
+        }
         let (object, _) = Object::from_json(json!({
             "apiVersion": "batch/v1",
             "kind": "CronJob",

@@ -82,6 +82,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         };
         let now = context.now();
         print_lines(describe(object, &owned, now, &time_zones))?;
+        print_lines(super::run_usage::lines(&client, object).await)?;
         if let Object::Service(service) = object {
             print_lines(service_backends::lines(&client, service).await?)?;
         }

@@ -196,7 +196,7 @@ impl PipelineRun {
     }
 
     /// Each step with its state and the name of its latest Job.
-    fn steps(&self) -> impl Iterator<Item = (&str, StepState, Option<&str>)> {
+    pub(super) fn steps(&self) -> impl Iterator<Item = (&str, StepState, Option<&str>)> {
         let blocked =
             step::blocked_steps(&self.jobs[0].metadata).map(|name| (name, StepState::Blocked, None));
         let listed = step::steps_of(&self.jobs[0].metadata).map(|(name, retry)| {

@@ -15,6 +15,7 @@ use bosun_core::kinds::job::retry::{
     RETRY_OF_ANNOTATION, Unfinished, retry_from, retry_name, retry_number, retry_of,
 };
 use bosun_core::kinds::job::{self, JobOutcome, step};
+use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use clap::Args as ClapArgs;
@@ -56,7 +57,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
             return Err(UsageError::new("name the Job to retry, for example job/import").into());
         };
         let job = match kind {
-            Kind::Job => client.get_as::<Job>(context.namespace(), name).await?,
+            Kind::Job => named_job(context, &client, name).await?,
             Kind::CronJob => latest_job(context, &client, name).await?,
             _ => {
                 let kind = qualified(*kind);
@@ -78,6 +79,44 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
+/// The Job of this name. If only its record is left, the error says how to run its due time again.
+async fn named_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
+    let missing = match client.get_as::<Job>(context.namespace(), name).await {
+        Err(error) if error.is_not_found() => error,
+        found => return Ok(found?),
+    };
+    let request = FindJobRecordsRequest {
+        namespace: context.namespace().to_owned(),
+        job: name.to_owned(),
+        limit: 1,
+        ..FindJobRecordsRequest::default()
+    };
+    let mut records = client.job_records(request).await.unwrap_or_default().records;
+    let record = records
+        .pop()
+        .filter(|record| !record.cron_job.is_empty())
+        .ok_or(missing)?;
+    let due = &record.due_time;
+    // A run that a person has asked for need not be at a due time of the schedule.
+    let is_scheduled = !due.is_empty()
+        && name
+            .rsplit('-')
+            .next()
+            .is_some_and(|suffix| suffix.parse::<u64>().is_ok());
+    let range = if is_scheduled {
+        format!(" --failed --from {due} --to {due}")
+    } else {
+        String::new()
+    };
+    let parameters = record.parameters.iter();
+    let parameters = parameters.map(|(name, value)| format!(" -e '{name}={}'", value.replace('\'', "'\\''")));
+    bail!(
+        "job/{name} is deleted, so it cannot be copied; `bosun trigger cronjob/{}{range}{}` runs the present template",
+        record.cron_job,
+        parameters.collect::<String>()
+    )
+}
+
 /// The Job that a CronJob has started last.
 async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
     let key = Key::new(Kind::CronJob, context.namespace(), name);
@@ -88,7 +127,7 @@ async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Re
         .max_by_key(|job| (job.metadata().creation_timestamp, job.metadata().name.clone()));
     let Some(latest) = latest else {
         bail!(
-            "{} has no Job any more; `bosun create job NAME --from=cronjob/{name}` runs it now",
+            "{} has no Job any more; `bosun trigger cronjob/{name}` runs it now, and with --failed --from TIME its failed due times",
             reference(Kind::CronJob, name)
         );
     };

@@ -10,6 +10,7 @@ use anyhow::Result;
 use bosun_client::{Client, Query};
 use bosun_core::daily_backups::DailyBackups;
 use bosun_core::kinds::node;
+use bosun_core::maintenance_window::MaintenanceWindow;
 use bosun_core::problems::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::NETWORK_CONDITION;
@@ -44,6 +45,7 @@ struct Status {
     /// `None` without a leader, and for a person who may not list nodes.
     nodes: Option<Nodes>,
     daily_backups: Option<DailyBackups>,
+    maintenance_windows: Vec<MaintenanceWindow>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -71,6 +73,8 @@ struct ProblemReport {
     items: Vec<Problem>,
     needing_attention: usize,
     daily_backups: Option<DailyBackups>,
+    #[serde(default)]
+    maintenance_windows: Vec<MaintenanceWindow>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -112,11 +116,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
 
 async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
     let servers: ServerReport = serde_json::from_value(client.document("/ui/servers?versions=true").await?)?;
-    let scope = namespace.map_or_else(String::new, |namespace| format!("namespaces/{namespace}/"));
-    let report = client
-        .document(&format!("/apis/bosun.dev/v1/{scope}problems"))
-        .await?;
-    let report: ProblemReport = serde_json::from_value(report)?;
+    let report = problem_report(client, namespace).await?;
     let mut nodes = None;
     if servers.has_leader {
         match client.list_as::<Node>(Query::new(Kind::Node, "")).await {
@@ -133,7 +133,20 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
         servers: servers.servers,
         nodes,
         daily_backups: report.daily_backups,
+        maintenance_windows: report.maintenance_windows,
     })
+}
+
+async fn problem_report(client: &Client, namespace: Option<&str>) -> Result<ProblemReport> {
+    let scope = namespace.map_or_else(String::new, |namespace| format!("namespaces/{namespace}/"));
+    let path = format!("/apis/bosun.dev/v1/{scope}problems");
+    Ok(serde_json::from_value(client.document(&path).await?)?)
+}
+
+/// The open windows that hold a namespace, or with an empty name any namespace.
+pub(super) async fn maintenance_windows(client: &Client, namespace: &str) -> Result<Vec<MaintenanceWindow>> {
+    let namespace = Some(namespace).filter(|name| !name.is_empty());
+    Ok(problem_report(client, namespace).await?.maintenance_windows)
 }
 
 impl ServerReport {
@@ -222,6 +235,9 @@ impl Status {
                 "Backups:  {}",
                 describe_backups(self.daily_backups.as_ref(), now)
             ));
+        }
+        for window in &self.maintenance_windows {
+            lines.push(format!("Paused:   {}", one_line(&window.to_string())));
         }
         lines.push(match self.needing_attention {
             0 => "\nNothing needs attention.".to_owned(),

@@ -11,7 +11,9 @@ use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_core::cron::{TimeZones, Zone};
-use bosun_core::kinds::cron_job::triggers::{self, TRIGGER_ANNOTATION, TRIGGERS_MAX, Trigger};
+use bosun_core::kinds::cron_job::triggers::{
+    self, PARAMETERS_ANNOTATION, TRIGGER_ANNOTATION, TRIGGERS_MAX, Trigger,
+};
 use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use bosun_core::kinds::is_controlled_by;
 use bosun_core::kinds::job::retry::retry_number;
@@ -22,7 +24,7 @@ use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Kind, Object, Resource as _, Time};
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
 use clap::Args as ClapArgs;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +34,7 @@ use std::sync::Arc;
 #[command(
     after_help = "If the CronJob is a step of a pipeline, all steps run. Runs start oldest first, also while the CronJob is suspended. With \
                   concurrencyPolicy Forbid or Replace, each waits for the one before. Containers find the time in BOSUN_DUE_TIME.\n\nExamples:\n  \
-                  bosun trigger cronjob/nightly\n  bosun trigger cronjob/nightly --from 2026-01-01 --to 2026-01-07\n  bosun annotate \
+                  bosun trigger cronjob/nightly\n  bosun trigger cronjob/invoices -e CUSTOMER=42\n  bosun trigger cronjob/nightly --from 2026-01-01 --to 2026-01-07\n  bosun annotate \
                   cronjob/nightly bosun.dev/trigger-      # drop the runs that have not started"
 )]
 pub struct Args {
@@ -51,6 +53,9 @@ pub struct Args {
     /// Run only the due times of the range whose latest run has failed or was stopped
     #[arg(long, requires = "from", conflicts_with = "again")]
     failed: bool,
+    /// Give a variable of the template this value in these runs; may be given several times
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = super::command_pod::pair)]
+    env: Vec<(String, String)>,
     #[command(flatten)]
     dry_run: DryRun,
 }
@@ -66,7 +71,11 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Some(from) => due_times(&cron_job, &zone, from, args.to, now)?,
         None => vec![now.whole_seconds()],
     };
-    pipeline_runs::check_server(&client, &key, TRIGGER_ANNOTATION, "trigger").await?;
+    if args.env.is_empty() {
+        pipeline_runs::check_server(&client, &key, TRIGGER_ANNOTATION, "trigger").await?;
+    } else {
+        pipeline_runs::check_server(&client, &key, PARAMETERS_ANNOTATION, "pass parameters to").await?;
+    }
     let had = if args.from.is_some() {
         select(context, &client, &key, &args, &mut times).await?
     } else {
@@ -77,16 +86,19 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         .map(|(due, number)| Trigger {
             due: *due,
             suffix: (args.from.is_none() || had.contains(due)).then(|| suffix(number)),
+            parameters: args.env.iter().cloned().collect(),
         })
         .collect();
     let written = change(&client, &key, args.dry_run.on(), |current| {
         let waiting = CronJob::from_object(current)
             .map(|current| triggers::of(current))
             .unwrap_or_default();
-        let added = new.iter().filter(|trigger| !waiting.contains(trigger));
-        let entries: Vec<String> = waiting.iter().chain(added).map(ToString::to_string).collect();
-        Ok((entries.len() > waiting.len())
-            .then(|| json!({"metadata": {"annotations": {TRIGGER_ANNOTATION: entries.join(" ")}}})))
+        let added = new
+            .iter()
+            .filter(|trigger| !waiting.iter().any(|other| other.is_same_run(trigger)));
+        let all: Vec<Trigger> = waiting.iter().chain(added).cloned().collect();
+        let annotations = Value::from_iter(triggers::annotations(&all));
+        Ok((all.len() > waiting.len()).then(|| json!({"metadata": {"annotations": annotations}})))
     })
     .await?;
     let name = reference(Kind::CronJob, &name);

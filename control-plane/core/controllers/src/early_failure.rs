@@ -2,6 +2,7 @@
 //! replaced as fast as the disk can write.
 
 use bosun_core::kinds::pod;
+use bosun_core::plan::{FailedPod, Note};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -24,5 +25,20 @@ pub(crate) fn delays_replacement_until(pod: &Pod, now: Time) -> Option<Time> {
 /// Whether the replacement of a failed pod may fail in the same way. After a disruption, the scheduler keeps the replacement away from
 /// the cause. An eviction under pressure is the exception: a pod may tolerate the pressure, or cause it.
 pub(crate) fn may_recur(pod: &Pod) -> bool {
-    !pod::is_disrupted(pod) || pod::status(pod).reason == "Evicted"
+    !pod::is_disrupted(pod) || pod::status(pod).reason == pod::EVICTED
+}
+
+/// The warning about a failed pod that its controller deletes. It keeps the pod's node and reason, which would go with the pod.
+pub(crate) fn failure_note(owner: &impl Resource, pod: &Pod, reason: &str, message: String) -> Note {
+    Note {
+        about: owner.key(),
+        uid: owner.metadata().uid.clone(),
+        reason: reason.to_owned(),
+        message,
+        warning: true,
+        failed_pod: Some(FailedPod {
+            node: pod::spec(pod).node_name.clone(),
+            reason: pod::status(pod).reason.clone(),
+        }),
+    }
 }

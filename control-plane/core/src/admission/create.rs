@@ -33,6 +33,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     wrong.extend(custom::errors(snapshot, None, &object));
     wrong.extend(missing_image::errors(snapshot, &object));
     wrong.extend(pipeline::error(snapshot, &object));
+    wrong.extend(super::newer_format_error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
     wrong.extend(network::choose_ingress_class(snapshot, &mut object));
     if !wrong.is_empty() {

@@ -11,6 +11,7 @@ use bosun_proto::{Object, Resource};
 
 use super::Admitted;
 use crate::event;
+use crate::kinds::cron_job::parameters;
 use crate::kinds::job::retry::{RETRY_OF_ANNOTATION, copy_of, manual_run};
 use crate::kinds::{self, cron_job, job};
 use crate::plan::Note;
@@ -34,13 +35,14 @@ pub(super) fn admit(snapshot: &Snapshot, mut admitted: Admitted, now: Time) -> R
         admitted.writes.push(list_as_only_run(snapshot, cron_job, retry)?);
     }
     if let Some(warning) = template_warning(cron_job, retry, now) {
-        // The web page shows Events, but no warnings.
+        // Others see the Event, too.
         let note = Note {
             about: retry.key(),
             uid: retry.metadata().uid.clone(),
             reason: "OutdatedTemplate".to_owned(),
             message: warning.clone(),
             warning: true,
+            failed_pod: None,
         };
         admitted
             .writes
@@ -85,7 +87,9 @@ fn template_warning(cron_job: &CronJob, retry: &Job, now: Time) -> Option<String
 
 /// Whether the CronJob would give a new Job other work than this Job has.
 pub(super) fn has_newer_template(cron_job: &CronJob, job: &Job, now: Time) -> bool {
-    let mut fresh = Object::from(manual_run(cron_job, &job.metadata().name));
+    let mut fresh = manual_run(cron_job, &job.metadata().name);
+    parameters::apply(&mut fresh, &parameters::of_job(job.metadata()));
+    let mut fresh = Object::from(fresh);
     kinds::fill_defaults(&mut fresh);
     kinds::prepare_create(&mut fresh, now);
     Job::from_object(&fresh).is_some_and(|fresh| work_of(fresh) != work_of(job))

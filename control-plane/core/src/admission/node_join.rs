@@ -201,6 +201,7 @@ fn ready_event(snapshot: &Snapshot, node: &Node, now: Time) -> Write {
         reason: "NodeReady".to_owned(),
         message: "the node sends heartbeats".to_owned(),
         warning: false,
+        failed_pod: None,
     };
     event::record(snapshot, &note, EVENT_SOURCE, now)
 }

@@ -62,6 +62,7 @@ pub fn transitions(snapshot: &Snapshot, node: &str, said: &[NodeCondition]) -> V
             reason: if is_short { start } else { end }.into(),
             message: reported.message.clone(),
             warning: false,
+            failed_pod: None,
         })
     };
     said.iter().filter_map(note).collect()
@@ -111,5 +112,6 @@ pub fn success_during_shutdown(
             stored.metadata().name
         ),
         warning: true,
+        failed_pod: None,
     })
 }

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::{Object, Resource};
+use bosun_proto::{Object, Resource, Time};
 
 use crate::field_error::{FieldError, FieldErrorKind};
-use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, triggers};
+use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, RUNS_FORMAT, parameters, triggers};
 use crate::kinds::job::{self, AFTER_ANNOTATION, step};
+use crate::maintenance_window::MaintenanceWindow;
 use crate::pipelines::{Membership, PIPELINES_FORMAT, impossible_graph};
 use crate::state::Snapshot;
 
@@ -22,13 +23,23 @@ pub(super) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
     {
         return Some(FieldError::new(FieldErrorKind::Invalid, AFTER_FIELD, why));
     }
-    if triggers::of(new).len() <= old.map_or(0, |old| triggers::of(old).len()) {
+    let waiting = old.map(|old| triggers::of(old)).unwrap_or_default();
+    let mut added = triggers::of(new);
+    added.retain(|trigger| !waiting.contains(trigger));
+    added.dedup_by(|one, other| one.parameters == other.parameters);
+    if added.is_empty() {
         return None;
     }
-    let why = if snapshot.entry_format() < PIPELINES_FORMAT {
+    let has_parameters = added.iter().any(|trigger| !trigger.parameters.is_empty());
+    let format = if has_parameters {
+        RUNS_FORMAT
+    } else {
+        PIPELINES_FORMAT
+    };
+    let why = if snapshot.entry_format() < format {
         "a server of an older release is left; upgrade it first".to_owned()
     } else {
-        obstacle(snapshot, new)?
+        obstacle(snapshot, new, &added)?
     };
     let field = format!("metadata.annotations[{}]", triggers::TRIGGER_ANNOTATION);
     Some(FieldError::new(
@@ -54,11 +65,26 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
     }
 }
 
-/// The warning about a new trigger whose run has to wait for room in a quota.
-pub(super) fn trigger_warning(snapshot: &Snapshot, stored: &Object, object: &Object) -> Option<String> {
+/// The warning about a new trigger whose run has to wait for a maintenance window, an active run, or room in a quota.
+pub(super) fn trigger_warning(
+    snapshot: &Snapshot,
+    stored: &Object,
+    object: &Object,
+    now: Time,
+) -> Option<String> {
     let (old, new) = (CronJob::from_object(stored)?, CronJob::from_object(object)?);
     if triggers::of(new).len() <= triggers::of(old).len() {
         return None;
+    }
+    if let Some(window) = MaintenanceWindow::holding(snapshot, &new.metadata().namespace, now) {
+        return Some(format!("the run waits, because {window}"));
+    }
+    let policy = &cron_job::spec(new).concurrency_policy;
+    if let Some(active) = cron_job::status(new).active.first().filter(|_| policy != "Allow") {
+        return Some(format!(
+            "the run waits for job {}, because concurrencyPolicy is {policy}",
+            active.name
+        ));
     }
     let mut job = Job::default();
     job.metadata_mut().namespace.clone_from(&new.metadata().namespace);
@@ -71,11 +97,14 @@ pub(super) fn trigger_warning(snapshot: &Snapshot, stored: &Object, object: &Obj
     })
 }
 
-fn obstacle(snapshot: &Snapshot, cron_job: &Arc<CronJob>) -> Option<String> {
-    match Membership::of(snapshot, cron_job) {
-        Membership::Blocked(why) => Some(why),
-        Membership::Alone | Membership::Step(_) => None,
-    }
+fn obstacle(snapshot: &Snapshot, cron_job: &Arc<CronJob>, added: &[triggers::Trigger]) -> Option<String> {
+    let steps: Vec<&CronJob> = match Membership::of(snapshot, cron_job) {
+        Membership::Blocked(why) => return Some(why),
+        Membership::Alone => vec![cron_job],
+        Membership::Step(pipeline) => pipeline.steps.into_iter().map(AsRef::as_ref).collect(),
+    };
+    let mut added = added.iter();
+    added.find_map(|trigger| parameters::obstacle(&steps, &trigger.parameters))
 }
 
 /// Prepares a Job that a client creates outside of any run, perhaps from a step's template or as a copy. Returns a warning.

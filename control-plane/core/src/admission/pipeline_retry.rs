@@ -11,6 +11,7 @@ use bosun_proto::{Object, Resource, Time};
 
 use super::{Admitted, job_retry};
 use crate::kinds;
+use crate::kinds::cron_job::parameters::{self, Parameters};
 use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use crate::kinds::job::retry::{INSTANTIATE, RETRY_OF_ANNOTATION, retry_name, retry_of};
 use crate::kinds::job::{self, step};
@@ -52,6 +53,7 @@ pub(super) fn admit(
         repeated: repeated_steps(pipeline, &run, from),
         run,
         due: cron_job::due_time(failed)?,
+        parameters: parameters::of_job(failed),
         asked_step: from.unwrap_or(owner.metadata().name.as_str()),
         asked,
     };
@@ -82,6 +84,7 @@ struct RunRetry<'a> {
     settings: CronJob,
     run: Run<'a>,
     due: String,
+    parameters: Parameters,
     repeated: BTreeSet<&'a str>,
     /// The client's Job, and its step.
     asked: &'a Object,
@@ -108,6 +111,10 @@ impl RunRetry<'_> {
                 self.asked_step,
                 StepState::summary(&self.run.states())
             ));
+        }
+        let steps: Vec<&CronJob> = self.pipeline.steps.iter().map(AsRef::as_ref).collect();
+        if let Some(why) = parameters::obstacle(&steps, &self.parameters) {
+            return Some(format!("the run {run} has parameters, but {why}"));
         }
         if self.run.jobs.len() + self.repeated.len() > RUN_JOBS_MAX {
             return Some(format!(
@@ -274,9 +281,10 @@ impl RunRetry<'_> {
         let step = cron_job.metadata().name.as_str();
         let (name, old) = (&layout.jobs[step], self.run.step(step).and_then(|step| step.job));
         let continued = old.filter(|old| self.may_continue(cron_job, old, stamp.now));
-        let mut object = Object::from(
-            continued.map_or_else(|| job_for(cron_job, name, &self.due), |old| retry_of(old, name).0),
-        );
+        let mut object = Object::from(continued.map_or_else(
+            || job_for(cron_job, name, &self.due, &self.parameters),
+            |old| retry_of(old, name).0,
+        ));
         let annotations = &mut object.metadata_mut().annotations;
         annotations.insert(SCHEDULED_ANNOTATION.to_owned(), self.due.clone());
         annotations.insert(INSTANTIATE.0.to_owned(), INSTANTIATE.1.to_owned());

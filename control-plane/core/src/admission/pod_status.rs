@@ -61,6 +61,12 @@ pub fn report(
 /// garbage collection removes it.
 pub fn transition(snapshot: &Snapshot, old: &Arc<Pod>, mut pod: Pod, now: Time) -> Vec<Write> {
     readiness_gates::follow(&mut pod, now);
+    // An older server would drop the field, and its state would differ.
+    if snapshot.entry_format() < kinds::cron_job::RUNS_FORMAT
+        && let Some(status) = &mut pod.status
+    {
+        status.usage = None;
+    }
     let mut writes = Vec::new();
     if is_finished(&pod) && has_tracking_finalizer(&pod) {
         let owner = kinds::controller_of(pod.metadata());

@@ -36,6 +36,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         wrong.retain(|error| !before.contains(error));
     }
     wrong.extend(pipeline::error(snapshot, &object));
+    wrong.extend(super::newer_format_error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
     if !wrong.is_empty() {
         return Err(Refusal::Invalid(object.key(), wrong));
@@ -55,7 +56,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         warnings.retain(|warning| !known.contains(warning));
     }
     warnings.extend(kinds::update_warnings(stored, &object));
-    warnings.extend(pipeline::trigger_warning(snapshot, stored, &object));
+    warnings.extend(pipeline::trigger_warning(snapshot, stored, &object, now));
     warnings.extend(ignored);
     warnings.extend(scale::warning(snapshot, stored, &object));
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);

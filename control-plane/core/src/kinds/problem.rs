@@ -7,6 +7,7 @@ use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Node, Pod}
 use bosun_proto::scalars::Time;
 use serde::Serialize;
 
+use super::pod::FailureCause;
 use super::{deployment, job, node, pod};
 
 /// The condition that a Job has while admission refuses its pods, for example by a LimitRange.
@@ -57,7 +58,7 @@ pub enum Severity {
     Waiting,
 }
 
-/// A container that has ended with an error.
+/// A container that has ended with an error, or that hangs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FailedContainer {
     /// The name of its pod.
@@ -123,6 +124,25 @@ pub fn of_job(job: &Job) -> Option<Problem> {
         job::OVER_QUOTA => Problem::no_room("OverQuota", message, since),
         _ => Problem::new(Severity::Waiting, "Waiting", message, since),
     })
+}
+
+/// What has made a Job fail whose last failed pod is this one. The message has the condition `failed`, and before it any cause that
+/// says more than an exit code. `None` if the Job has not failed of its pods, but for example of a deadline.
+pub fn cause_of_failure(failed: &JobCondition, pod: &Pod) -> Option<FailureCause> {
+    const OF_PODS: [&str; 4] = [
+        "BackoffLimitExceeded",
+        "FailedIndexes",
+        "MaxFailedIndexesExceeded",
+        "PodFailurePolicy",
+    ];
+    let cause = pod::failure_cause(pod).filter(|_| OF_PODS.contains(&failed.reason.as_str()))?;
+    let verdict = format!("{}: {}", failed.reason, failed.message);
+    let message = if cause.reason == pod::ERROR {
+        format!("{verdict} ({})", cause.message)
+    } else {
+        format!("{} ({verdict})", cause.message)
+    };
+    Some(FailureCause { message, ..cause })
 }
 
 /// That a pod has failed, gets no node, or has a container that cannot start or keeps failing.

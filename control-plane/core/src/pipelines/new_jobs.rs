@@ -7,6 +7,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
 
 use crate::field_error::FieldError;
+use crate::kinds::cron_job::parameters::{self, Parameters};
 use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use crate::kinds::job;
 use crate::kinds::job::step::{self, CLEANUP_ANNOTATION, RUN_DEADLINE_ANNOTATION};
@@ -59,7 +60,7 @@ impl RunLayout<'_> {
 }
 
 /// The Job of a CronJob for a due time, still without uid and defaults.
-pub fn job_for(cron_job: &CronJob, name: &str, due: &str) -> Job {
+pub fn job_for(cron_job: &CronJob, name: &str, due: &str, parameters: &Parameters) -> Job {
     let owner = cron_job.metadata();
     let template = cron_job::spec(cron_job).job_template.clone().unwrap_or_default();
     let of_template = template.metadata.unwrap_or_default();
@@ -74,11 +75,13 @@ pub fn job_for(cron_job: &CronJob, name: &str, due: &str) -> Job {
         ..ObjectMeta::default()
     };
     step::unmark(&mut metadata);
-    Job {
+    let mut job = Job {
         metadata: Some(metadata),
         spec: template.spec,
         status: None,
-    }
+    };
+    parameters::apply(&mut job, parameters);
+    job
 }
 
 /// What is wrong with a Job from a valid template, for example that the host names of its indexes are too long.

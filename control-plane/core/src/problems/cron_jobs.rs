@@ -1,4 +1,4 @@
-//! The problems of a CronJob: it starts no runs, or its last run has failed or was replaced. A run that cannot start is a problem of its Job.
+//! The problems of a CronJob: it starts no runs, a run hangs, or its last run has failed or was replaced. A run that cannot start is a problem of its Job.
 
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ const LATE_SECONDS: i64 = 120;
 
 pub(super) fn of(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
     starts_no_runs(snapshot, cron_job, now)
+        .or_else(|| super::long_runs::of(snapshot, cron_job, now))
         .or_else(|| last_failure(snapshot, cron_job))
         .or_else(|| replaced_run(snapshot, cron_job))
 }

@@ -3,6 +3,8 @@
 //! [`of`] decides. The rules that need only the object itself are in [`crate::kinds::problem`], because `get` has no snapshot.
 
 mod cron_jobs;
+mod evictions;
+mod long_runs;
 mod machines;
 pub mod replicas;
 mod report;
@@ -16,6 +18,8 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
+pub use evictions::{EVICTION_LOOP, eviction_loop};
+pub use long_runs::{RUNS_TOO_LONG, too_long_since};
 pub use machines::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
 pub use report::{ProblemEntry, ProblemReport, all};
 pub use workloads::uncreated_pods;
@@ -59,7 +63,9 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         | Object::ReplicaSet(_)
         | Object::ReplicationController(_)
         | Object::StatefulSet(_)
-        | Object::DaemonSet(_) => workloads::of(snapshot, object),
+        | Object::DaemonSet(_) => {
+            workloads::of(snapshot, object).or_else(|| eviction_loop(snapshot, object, now))
+        }
         Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
             "Bound" => maintenance::condition(claim).map(|condition| {
                 let message = maintenance::explain(snapshot, claim);
@@ -89,7 +95,7 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
 pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
     let (own, uid) = (problem::of_job(job), &job.metadata().uid);
     if job::outcome_of(job).is_some() {
-        return Some(with_last_attempt(snapshot, uid, own?));
+        return Some(with_last_attempt(snapshot, job, own?));
     }
     let runs = job::status(job).ready.unwrap_or(0) > 0;
     let all = own
@@ -99,22 +105,31 @@ pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
 }
 
 /// Adds to the failure of a Job how its last pod has failed.
-fn with_last_attempt(snapshot: &Snapshot, uid: &str, mut failure: Problem) -> Problem {
-    let pods = snapshot.open_pods_of(uid).take(PODS_READ_MAX);
+fn with_last_attempt(snapshot: &Snapshot, job: &Job, mut failure: Problem) -> Problem {
+    let pods = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
     let last = pods.max_by_key(|pod| {
         (
             pod::status(pod).phase == pod::phase::FAILED,
             pod::finished_at(pod),
         )
     });
-    match last.and_then(|pod| problem::of_pod(pod)) {
-        Some(attempt) if attempt.output.is_some() => {
-            failure.message = format!("{} ({})", failure.message, attempt.message);
-            failure.detail = attempt.detail;
-            failure.output = attempt.output;
+    let failed = job::condition(job::status(job), "Failed");
+    if let Some(cause) = failed
+        .zip(last)
+        .and_then(|(failed, pod)| problem::cause_of_failure(failed, pod))
+    {
+        failure.message = cause.message;
+    }
+    if let Some(attempt) = last.and_then(|pod| problem::of_pod(pod)) {
+        let detail = if attempt.output.is_some() {
+            attempt.detail
+        } else {
+            attempt.message
+        };
+        if !failure.message.contains(detail.trim_end_matches('.')) {
+            failure.detail = detail;
         }
-        Some(attempt) => failure.detail = attempt.message,
-        None => {}
+        failure.output = attempt.output;
     }
     failure
 }
@@ -185,18 +200,21 @@ fn worst(problems: impl Iterator<Item = Problem>) -> Option<Problem> {
 
 /// The latest Event with this reason about an object, for the kinds whose status has no condition for it.
 fn last_event<'a>(snapshot: &'a Snapshot, object: &ObjectMeta, reason: &str) -> Option<&'a Arc<Event>> {
+    let events = events_about(snapshot, object).filter(|event| event.reason == reason);
+    events.max_by_key(|event| event.last_timestamp)
+}
+
+fn events_about<'a>(snapshot: &'a Snapshot, object: &ObjectMeta) -> impl Iterator<Item = &'a Arc<Event>> {
     // The name of an Event begins with that of its object.
     let prefix = format!("{}.", object.name);
     snapshot
         .list_after(&Key::new(Kind::Event, object.namespace.as_str(), prefix.as_str()))
-        .take_while(|event| event.metadata().name.starts_with(&prefix))
+        .take_while(move |event| event.metadata().name.starts_with(&prefix))
         .filter_map(Event::from_object)
-        .filter(|event| event.reason == reason)
         .filter(|event| {
             event
                 .involved_object
                 .as_ref()
                 .is_some_and(|about| about.uid == object.uid)
         })
-        .max_by_key(|event| event.last_timestamp)
 }

@@ -12,6 +12,7 @@ use crate::daily_backups::DailyBackups;
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
+use crate::maintenance_window::MaintenanceWindow;
 use crate::state::Snapshot;
 
 /// A report lists this many problems, and counts the others.
@@ -43,6 +44,8 @@ pub struct ProblemReport {
     pub needing_attention: usize,
     /// `None` if they are off, or the person may not list namespaces.
     pub daily_backups: Option<DailyBackups>,
+    /// The open windows that hold CronJobs here.
+    pub maintenance_windows: Vec<MaintenanceWindow>,
 }
 
 /// An object with its problem.
@@ -117,6 +120,7 @@ impl ProblemReport {
             items,
             needing_attention,
             daily_backups: DailyBackups::of(snapshot).filter(|_| shown.contains(&Kind::Namespace)),
+            maintenance_windows: MaintenanceWindow::list(snapshot, namespace, now),
         }
     }
 }

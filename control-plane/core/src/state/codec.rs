@@ -42,6 +42,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// New pods have the volume of their token, which servers must not pass to agents.
 /// 9: directories have generations, which claims can adopt. The servers supply the script of volume backups.
 /// A holder of an NFS volume gets orders while it has pods, and older leaders would take the answer for a release.
+/// Pods have `status.usage`, and Notifications may quote output. Leaders obey parameters and maintenance windows, and account for due times.
 pub const ENTRY_FORMAT: u32 = 9;
 
 /// From this format on, writes leave out parts of objects.

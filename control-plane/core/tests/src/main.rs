@@ -19,6 +19,7 @@ mod job_examples_tests;
 mod job_records_tests;
 mod leader;
 mod limits_tests;
+mod long_run_tests;
 #[path = "../../src/test_manifests.rs"]
 mod manifests;
 mod metrics;

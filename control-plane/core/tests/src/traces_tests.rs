@@ -32,6 +32,7 @@ fn pulled(fixture: &mut Fixture, pod: &Pod, message: &str) {
         reason: "Pulled".to_owned(),
         message: message.to_owned(),
         warning: false,
+        failed_pod: None,
     };
     let write = event::record_from_node(&fixture.snapshot(), &note, "agent", "n1", fixture.now());
     fixture.execute(vec![write]).expect("nothing came in between");

@@ -16,6 +16,7 @@ pub(crate) mod grpc;
 pub(crate) mod interceptor;
 pub(crate) mod jobs;
 pub(crate) mod joining_server;
+pub(crate) mod last_lines;
 pub(crate) mod list;
 pub(crate) mod logs;
 pub(crate) mod object_operations;

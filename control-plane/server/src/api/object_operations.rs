@@ -140,7 +140,11 @@ impl Operations {
 
     fn admit_creation(&self, snapshot: &Snapshot, object: Object, now: Time) -> Result<Admitted, Refusal> {
         let entropy = &mut || self.host().entropy.next_u64();
-        let admitted = admission::create(snapshot, object, &mut Stamp { now, entropy })?;
+        let admitted = admission::create(
+            snapshot,
+            self.signed(snapshot, object),
+            &mut Stamp { now, entropy },
+        )?;
         self.authorization().check_write(snapshot, admitted)
     }
 
@@ -235,6 +239,7 @@ impl Operations {
             subresource,
             dry_run,
             steps: Steps::Update(candidate, &|snapshot, object, now| {
+                let object = self.signed(snapshot, object);
                 let admitted = match subresource {
                     STATUS => admission::update_status(snapshot, object, now),
                     EPHEMERAL_CONTAINERS => admission::update_ephemeral_containers(snapshot, object, now),
@@ -263,8 +268,12 @@ impl Operations {
                 &|snapshot, now| Ok((admission::applied_object(snapshot, request, now)?, Vec::new())),
                 &|snapshot, object, now| {
                     let entropy = &mut || self.host().entropy.next_u64();
-                    let admitted =
-                        admission::admit_applied(snapshot, request, object, &mut Stamp { now, entropy })?;
+                    let admitted = admission::admit_applied(
+                        snapshot,
+                        request,
+                        self.signed(snapshot, object),
+                        &mut Stamp { now, entropy },
+                    )?;
                     self.authorization().check_write(snapshot, admitted)
                 },
             ),

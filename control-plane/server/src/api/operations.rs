@@ -1,6 +1,7 @@
 //! What clients can do with objects and pods, in any protocol.
 
 use bosun_core::access::rbac::AccessRequest;
+use bosun_core::maintenance_window;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_host::{Connection, Host};
@@ -9,7 +10,7 @@ use bosun_proto::api::{
     FindJobRecordsRequest, FindJobRecordsResponse,
 };
 use bosun_proto::images_v1::LoadedImage;
-use bosun_proto::{Key, api};
+use bosun_proto::{Key, Object, api};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
@@ -211,15 +212,23 @@ impl Operations {
         &self,
         request: FindJobRecordsRequest,
     ) -> Result<FindJobRecordsResponse, Refusal> {
-        let mut version = request.until_version;
-        if version == 0 {
-            let snapshot = match self.snapshot(Freshness::MostRecent).await {
-                Err(Refusal::NotLed(_) | Refusal::Unavailable(_)) => self.snapshot(Freshness::Any).await,
-                snapshot => snapshot,
-            };
-            version = snapshot?.version();
+        let records = &self.parts.job_records;
+        if request.until_version != 0 {
+            let version = request.until_version;
+            return Ok(records.find(request, version).await);
         }
-        Ok(self.parts.job_records.find(request, version).await)
+        let snapshot = match self.snapshot(Freshness::MostRecent).await {
+            Err(Refusal::NotLed(_) | Refusal::Unavailable(_)) => self.snapshot(Freshness::Any).await,
+            snapshot => snapshot,
+        };
+        Ok(records.find_in(request, snapshot?).await)
+    }
+
+    /// The object with the requester's name in the maintenance windows that the request sets.
+    pub(super) fn signed(&self, snapshot: &Snapshot, mut object: Object) -> Object {
+        let name = || self.requester.subject(snapshot).map(|subject| subject.name);
+        maintenance_window::sign(snapshot, &mut object, || name().unwrap_or_default());
+        object
     }
 
     /// [`JobRecords::certainly_lacks`]

@@ -104,8 +104,8 @@ impl JobRecords {
 fn end_of_older_page(answers: &[FindJobRecordsResponse], version: u64) -> Option<u64> {
     let cut_off = answers.iter().filter(|answer| answer.more);
     let oldest = cut_off.filter_map(|answer| answer.records.last().map(version_of));
-    // All of them have sent everything from there on.
-    let end = oldest.max()?.saturating_sub(1);
+    // All of them have sent everything after it. One change may have several records, so the older page includes that version.
+    let end = oldest.max()?;
     (end > version).then_some(end)
 }
 
@@ -126,6 +126,7 @@ async fn find(
         after_version,
         until_version,
         limit: PAGE_RECORDS_MAX,
+        with_due_times: true,
         ..FindJobRecordsRequest::default()
     };
     let answer = traffic.timeout(ANSWER_TIMEOUT, client.find(request)).await;
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_older_page_ends_before_everything_that_was_sent() {
+    fn the_older_page_ends_with_the_oldest_version_that_was_sent() {
         let answer = |versions: &[u64], more| FindJobRecordsResponse {
             records: versions
                 .iter()
@@ -173,13 +174,14 @@ mod tests {
                 })
                 .collect(),
             more,
+            has_due_times: false,
         };
         for (answers, expected) in [
             (vec![], None),
             (vec![answer(&[9, 8], false)], None),
-            (vec![answer(&[9, 8], true), answer(&[9, 7], true)], Some(7)),
-            (vec![answer(&[9, 8], true), answer(&[9], false)], Some(7)),
-            (vec![answer(&[9, 4], true)], None),
+            (vec![answer(&[9, 8], true), answer(&[9, 7], true)], Some(8)),
+            (vec![answer(&[9, 8], true), answer(&[9], false)], Some(8)),
+            (vec![answer(&[9, 4], true)], Some(4)),
         ] {
             assert_eq!(end_of_older_page(&answers, 3), expected, "{answers:?}");
         }

@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::job_records::{ended_since, version_of};
+use bosun_core::kinds::cron_job::RUNS_FORMAT;
+use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::Key;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
@@ -26,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::record_files::{FileRecord, RecordStore, Retention, hash};
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
+use crate::shared_value::SharedValue;
 
 /// How much a server keeps of the Jobs of CronJobs, and as much again of all others.
 const LIMITS: Retention = Retention {
@@ -180,6 +183,34 @@ impl JobRecords {
             found.push(of_store.await.unwrap_or_default());
         }
         selection::merge(found, &request)
+    }
+
+    /// [`Self::find`] in this state, with the due times that are still open in it if the request asks for due times.
+    pub(crate) async fn find_in(
+        &self,
+        request: FindJobRecordsRequest,
+        snapshot: SharedValue<Snapshot>,
+    ) -> FindJobRecordsResponse {
+        let version = snapshot.version();
+        if !request.with_due_times || snapshot.entry_format() < RUNS_FORMAT {
+            drop(snapshot);
+            return self.find(request, version).await;
+        }
+        let (wanted, now) = (request.clone(), self.replica.now());
+        let open = self
+            .host
+            .workers
+            .run("records", move || selection::open(&snapshot, &wanted, now));
+        let open = open.await;
+        let has_due_times = open.is_ok();
+        let answers = vec![
+            open.unwrap_or_default(),
+            self.find(request.clone(), version).await,
+        ];
+        FindJobRecordsResponse {
+            has_due_times,
+            ..selection::merge(answers, &request)
+        }
     }
 
     /// Whether no Job of this name has a record up to this version. False also if its record is still to come, or cannot be read.

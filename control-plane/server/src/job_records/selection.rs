@@ -1,17 +1,23 @@
 //! Selects the records for an answer. Pure, except that it reads files.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use bosun_core::job_records::version_of;
+use bosun_core::job_records::{open_records, version_of};
+use bosun_core::state::Snapshot;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
+use bosun_proto::batch_v1::CronJob;
 use bosun_proto::records_v1::JobRecord;
+use bosun_proto::{Resource, Time};
 
 use super::namespace_and_name;
-use crate::record_files::{RecordFiles, hash};
+use crate::record_files::{FileRecord, RecordFiles, hash};
 
 /// At most this many records are in one answer.
 const FOUND_MAX: usize = 10_000;
+/// Jobs end in the order of their versions, unless the clock of a leader is wrong. It may be wrong by this much.
+const CLOCK_ERROR_SECONDS: i64 = 86_400;
 
 /// The latest records of these files that a request selects.
 pub(super) fn find(files: &RecordFiles<JobRecord>, wanted: &FindJobRecordsRequest) -> FindJobRecordsResponse {
@@ -25,11 +31,27 @@ pub(super) fn find(files: &RecordFiles<JobRecord>, wanted: &FindJobRecordsReques
         of_job.is_none_or(|wanted| wanted == *job) && of_cron_job.is_none_or(|wanted| wanted == *cron_job)
     };
     let mut found = FindJobRecordsResponse::default();
+    let oldest = wanted.since.map(|since| since.plus_seconds(-CLOCK_ERROR_SECONDS));
+    let mut stretches = BTreeSet::new();
+    let mut counts = BTreeMap::<u64, u32>::new();
     files.read_newest(has_keys, |record| {
-        if version_of(&record) <= wanted.after_version {
+        // A stretch of due times may be recorded long after its end.
+        if version_of(&record) <= wanted.after_version
+            || (record.due_times.is_none() && record.end_time < oldest)
+        {
             return ControlFlow::Break(());
         }
-        if !is_selected(&record, wanted) {
+        if version_of(&record) > wanted.until_version || !is_selected(&record, wanted) {
+            return ControlFlow::Continue(());
+        }
+        let [_, cron_job] = record.keys();
+        // The later record of a stretch has extended this one.
+        if record.due_times.is_some() && !stretches.insert((cron_job, record.due_time.clone())) {
+            return ControlFlow::Continue(());
+        }
+        let count = counts.entry(cron_job).or_default();
+        *count += 1;
+        if wanted.limit_per_cron_job != 0 && *count > wanted.limit_per_cron_job {
             return ControlFlow::Continue(());
         }
         if found.records.len() == limit {
@@ -40,6 +62,20 @@ pub(super) fn find(files: &RecordFiles<JobRecord>, wanted: &FindJobRecordsReques
         ControlFlow::Continue(())
     });
     found
+}
+
+/// The runs and due times that a request selects, of those that are still open.
+pub(super) fn open(snapshot: &Snapshot, wanted: &FindJobRecordsRequest, now: Time) -> FindJobRecordsResponse {
+    let namespace = Some(wanted.namespace.as_str()).filter(|namespace| !namespace.is_empty());
+    let records = snapshot
+        .all::<CronJob>(namespace)
+        .filter(|found| wanted.cron_job.is_empty() || wanted.cron_job == found.metadata().name)
+        .flat_map(|found| open_records(snapshot, found, now))
+        .filter(|record| is_selected(record, wanted));
+    FindJobRecordsResponse {
+        records: records.take(FOUND_MAX + 1).collect(),
+        ..FindJobRecordsResponse::default()
+    }
 }
 
 /// Combines the answers from several files.
@@ -69,7 +105,14 @@ fn limit(wanted: &FindJobRecordsRequest) -> usize {
 fn is_selected(record: &JobRecord, wanted: &FindJobRecordsRequest) -> bool {
     let (namespace, name) = namespace_and_name(record);
     let fits = |wanted: &str, found: &str| wanted.is_empty() || wanted == found;
-    version_of(record) <= wanted.until_version
+    let created = record
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.creation_timestamp);
+    let begin = || record.due_time.parse::<Time>().ok().or(created);
+    (wanted.with_due_times || record.due_times.is_none())
+        && record.end_time.is_none_or(|end| Some(end) >= wanted.since)
+        && wanted.until.is_none_or(|until| begin() <= Some(until))
         && fits(&wanted.namespace, namespace)
         && fits(&wanted.job, name)
         && fits(&wanted.cron_job, &record.cron_job)

@@ -98,7 +98,7 @@ fn records_of_several_files_are_put_in_order() {
     };
     let answer = |records: &[JobRecord]| FindJobRecordsResponse {
         records: records.to_vec(),
-        more: false,
+        ..FindJobRecordsResponse::default()
     };
     let answers = vec![
         answer(&[record("d", 9), record("b", 3)]),

@@ -109,6 +109,7 @@ mod tests {
                 reason: "SuccessfulCreate".into(),
                 message: format!("Created pod: {number}"),
                 warning: false,
+                failed_pod: None,
             };
             events.add("test", note, time);
         }

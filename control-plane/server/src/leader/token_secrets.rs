@@ -67,6 +67,7 @@ async fn reconcile(
                         reason: "NoToken".to_owned(),
                         message: format!("The Secret gets no token: {why}"),
                         warning: true,
+                        failed_pod: None,
                     };
                     record(replica, "token-secrets", note, now).await;
                 }

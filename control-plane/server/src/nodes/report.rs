@@ -237,6 +237,7 @@ async fn record(replica: &Replica, node: &str, report: EventReport) {
         reason: report.reason,
         message: report.message,
         warning: report.warning,
+        failed_pod: None,
     };
     let snapshot = replica.snapshot();
     let pod = snapshot
@@ -271,6 +272,7 @@ async fn record_warning(replica: &Replica, node: &str, warning: NetworkWarning) 
             reason,
             message,
             warning: true,
+            failed_pod: None,
         };
         record_note(replica, node, &note, replica.now()).await;
     }

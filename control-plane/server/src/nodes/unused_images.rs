@@ -38,6 +38,7 @@ fn note(snapshot: &Snapshot, node: &str, report: &PodReport) -> Option<Note> {
         reason: IMAGE_NOT_USED.to_owned(),
         message: unused.message,
         warning: unused.is_warning,
+        failed_pod: None,
     })
 }
 

@@ -123,6 +123,7 @@ impl Delivery {
                 reason: "FailedPing".to_owned(),
                 message: message.clone(),
                 warning: true,
+                failed_pod: None,
             };
             vec![event::record(snapshot, &note, NAME, self.replica.now())]
         })

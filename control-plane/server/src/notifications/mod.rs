@@ -133,7 +133,7 @@ fn silences(replica: &Replica) -> BTreeMap<String, Duration> {
 }
 
 /// Proposes what `decide` returns, and decides again if the state has changed meanwhile. False if nothing could be written.
-async fn write(replica: &Replica, decide: impl Fn(&Snapshot) -> Vec<Write>) -> bool {
+pub(crate) async fn write(replica: &Replica, decide: impl Fn(&Snapshot) -> Vec<Write>) -> bool {
     for _ in 0..DECISIONS_MAX {
         let writes = decide(&replica.snapshot());
         if writes.is_empty() {

@@ -81,6 +81,7 @@ interface Container {
   image?: string;
   command?: string[];
   args?: string[];
+  env?: {name: string, value?: string, valueFrom?: object}[];
   resources?: Resources;
   restartPolicy?: string;
 }
@@ -110,7 +111,7 @@ interface Claim extends ApiObject {
 }
 
 interface CronJob extends ApiObject {
-  spec: {suspend?: boolean, jobTemplate: {metadata?: {annotations?: Record<string, string>}}};
+  spec: {suspend?: boolean, jobTemplate: {metadata?: {annotations?: Record<string, string>}, spec: {template: PodTemplate}}};
 }
 
 interface JobCondition {
@@ -121,6 +122,22 @@ interface JobCondition {
 
 interface Job extends ApiObject {
   status?: {conditions?: JobCondition[]};
+}
+
+/** What the servers keep of a Job that has ended. */
+interface JobRecord extends ApiObject {
+  cronJob?: string;
+  startTime?: string;
+  endTime: string;
+  result: string;
+  cause?: string;
+  message?: string;
+  pod?: string;
+  succeeded?: number;
+  attempts?: number;
+  unmeasuredPods?: number;
+  usage?: {durationMillis?: number, peakMemoryBytes?: number, sampled?: boolean, memoryIsUpperBound?: boolean};
+  parameters?: Record<string, string>;
 }
 
 /** A CronJob in the graph of its pipeline. */

@@ -360,6 +360,7 @@ impl Runtime for Instantly {
             started_at: Some(WallTime::UNIX_EPOCH),
             finished_at: WallTime::UNIX_EPOCH,
             silent: false,
+            usage: None,
         };
         self.tell(RuntimeEvent::Ended {
             id: id.clone(),

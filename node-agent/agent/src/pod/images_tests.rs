@@ -197,6 +197,7 @@ fn a_container_is_restarted_if_its_image_changes() {
         started_at: Some(at(2)),
         finished_at: at(4),
         silent: false,
+        usage: None,
     };
     record.observe(&RuntimeEvent::Ended { id, ended }, at(0));
     let third = preparation(&mut record, 4).unwrap();

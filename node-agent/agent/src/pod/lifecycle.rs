@@ -5,7 +5,9 @@
 //! back-off: only the one that ended or, if a rule says so, all. [`super::termination`] stops them.
 
 use bosun_host::WallTime;
-use bosun_runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal};
+use bosun_runtime::{
+    ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal, TotalUsage,
+};
 use chrono::TimeDelta;
 
 use super::probes::ProbeState;
@@ -269,7 +271,10 @@ pub(super) fn adopt_late_start(record: &mut PodRecord, event: &RuntimeEvent) {
 }
 
 /// Resets a container for its next run.
-fn next_run(container: &mut ContainerRecord, ended: Ended) {
+fn next_run(container: &mut ContainerRecord, mut ended: Ended) {
+    // The record keeps only one earlier run, so that run carries the usage of all.
+    let earlier = container.last.as_ref().and_then(|last| last.usage);
+    ended.usage = earlier.into_iter().chain(ended.usage).reduce(TotalUsage::then);
     container.crash_loop.restarted(&ended);
     container.run += 1;
     container.last = Some(ended);

@@ -418,6 +418,7 @@ fn a_pod_whose_lease_expired_is_killed_never_restarts_and_has_the_reason() {
         started_at: Some(at(0)),
         finished_at: at(2),
         silent: false,
+        usage: None,
     };
     let id = life.id("a");
     life.record.observe(&RuntimeEvent::Ended { id, ended }, at(0));

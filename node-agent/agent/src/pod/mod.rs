@@ -36,6 +36,7 @@ mod starting;
 pub mod status;
 pub mod sysctls;
 mod termination;
+mod usage;
 pub mod volumes;
 
 #[cfg(test)]

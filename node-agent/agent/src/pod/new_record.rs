@@ -214,6 +214,7 @@ fn apply_reported(record: &mut ContainerRecord, status: &ContainerStatus, now: W
                 started_at: running.started_at.map(WallTime::from),
                 finished_at: now,
                 silent: false,
+                usage: None,
             });
             record.last = last;
         }
@@ -269,5 +270,6 @@ fn ended(terminated: &ContainerStateTerminated, now: WallTime) -> Ended {
         started_at: terminated.started_at.map(WallTime::from),
         finished_at: terminated.finished_at.map_or(now, WallTime::from),
         silent: false,
+        usage: None,
     }
 }

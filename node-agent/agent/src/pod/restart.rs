@@ -120,6 +120,7 @@ mod tests {
             started_at: Some(WallTime::UNIX_EPOCH),
             finished_at: WallTime::UNIX_EPOCH + TimeDelta::seconds(ran_seconds),
             silent: false,
+            usage: None,
         }
     }
 

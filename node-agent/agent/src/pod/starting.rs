@@ -98,6 +98,7 @@ pub(super) fn start(
                     started_at: None,
                     finished_at: now,
                     silent: false,
+                    usage: None,
                 })
             };
         }

@@ -51,10 +51,10 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
     record.conditions = conditions(record, now);
     let of_images = pod_runtime::condition(&record.pod).filter(|_| !record.is_undecided(node));
     record.conditions.extend(of_images.cloned());
-    let cause = record
-        .ending
-        .filter(|_| record.stopped)
-        .map(|ending| ending.cause);
+    // An eviction is reported at once, so that no container's exit with 0 looks like the end of its work.
+    let cause = record.ending.map(|ending| ending.cause);
+    let cause =
+        cause.filter(|cause| record.stopped || matches!(cause, Cause::Evicted(_) | Cause::OverDiskLimit));
     let (reason, message) = match cause {
         Some(Cause::Deadline) => (
             "DeadlineExceeded",
@@ -109,6 +109,7 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
         container_statuses: statuses(&[Role::App]),
         ephemeral_container_statuses: statuses(&[Role::Ephemeral]),
         observed_generation: generation(record),
+        usage: super::usage::of_pod(record).map(Shared::from),
         ..PodStatus::default()
     };
     shorten_messages(&mut status);

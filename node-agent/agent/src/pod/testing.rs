@@ -205,6 +205,7 @@ impl Life {
                 started_at,
                 finished_at: at(self.now),
                 silent: false,
+                usage: None,
             },
         };
         let note = self.record.observe(&event, at(self.now));
@@ -309,5 +310,6 @@ pub(crate) fn ended(exit_code: i32, reason: &str) -> Ended {
         started_at: Some(at(1)),
         finished_at: at(2),
         silent: false,
+        usage: None,
     }
 }

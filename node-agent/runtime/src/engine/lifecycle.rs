@@ -176,6 +176,7 @@ async fn wait_for_exit<E: Engine>(
             }
         }
     }
+    let usage = shared.runs.samples.take(id);
     let expired = || shared.runs.expiry(id).is_some();
     let mut ended = match exit_state(shared, started, is_watched, expired).await {
         Some(InspectedState::Ended {
@@ -199,6 +200,7 @@ async fn wait_for_exit<E: Engine>(
                 started_at: started_at.map(|at| at.min(finished_at)),
                 finished_at,
                 silent: false,
+                usage,
             }
         }
         Some(InspectedState::Running { .. } | InspectedState::Created) | None => {

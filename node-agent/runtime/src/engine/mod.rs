@@ -320,7 +320,8 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             .shared
             .runs
             .map_running(|id, container| Some((id.clone(), container.watched.as_ref()?.pid)));
-        Some(measure(&self.shared.host, pids.into_iter().flatten().collect()).await)
+        let sample = measure(&self.shared.host, pids.into_iter().flatten().collect()).await;
+        Some(self.shared.runs.samples.note(sample))
     }
 
     async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {

@@ -335,7 +335,8 @@ impl Runtime for ProcessRuntime {
             .shared
             .runs
             .map_running(|id, container| (id.clone(), pid(container)));
-        Some(measure(&self.shared.host, pids).await)
+        let sample = measure(&self.shared.host, pids).await;
+        Some(self.shared.runs.samples.note(sample))
     }
 
     /// Of a host process, only its output: what it writes outside its volumes cannot be told from other files of the node.

@@ -6,18 +6,18 @@ use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::Disk;
+use bosun_linux::Reaped;
 use bosun_proto::Backoff;
 use bytes::Bytes;
 use futures::FutureExt;
-use rustix::io::Errno;
-use rustix::process::{
-    Pid, Signal, WaitOptions, WaitStatus, kill_process_group, test_kill_process_group, waitpid,
-};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::task::consume_budget;
@@ -219,11 +219,8 @@ pub(super) async fn monitor(
     let mut outcome = background::Outcome::Finished;
     let watched = async {
         let (mut pipes, exit) = (Pipes::new(streams.stdout, streams.stderr)?, exit_of(pidfd)?);
-        drop(
-            pipes
-                .follow(shared, &mut output, &clients, exit.readable())
-                .await?,
-        );
+        let has_exited = exit.readable();
+        drop(pipes.follow(shared, &mut output, &clients, has_exited).await?);
         let waiting = background::wait(shared, id, pid, background_timeout);
         outcome = pipes.follow(shared, &mut output, &clients, waiting).await;
         Ok::<_, io::Error>(pipes)
@@ -235,7 +232,7 @@ pub(super) async fn monitor(
     if let Err(error) = &pipes {
         tracing::error!(container = %id, %error, "cannot watch a process; killing it");
     }
-    let (status, running) = end_all(shared, id, pid, pid_namespace).await;
+    let (reaped, running) = end_all(shared, id, pid, pid_namespace).await;
     let is_signalled = running
         .as_ref()
         .is_some_and(|it| it.container.is_signalled.load(Ordering::SeqCst));
@@ -247,7 +244,8 @@ pub(super) async fn monitor(
         tracing::debug!(container = %id, "a process outside the group still holds the output open");
     }
     let closed = output.close(shared.host.clock.wall());
-    let mut ended = ended(status, mark.started_at, finished_at);
+    let mut ended = ended(reaped.map(|it| it.status), mark.started_at, finished_at);
+    ended.usage = reaped.map(|it| shared.runs.samples.take_with(id, &it));
     ended.silent = closed.silent;
     if shared.ran_out_of_memory(group.as_ref(), ended.exit_code, is_signalled) {
         "OOMKilled".clone_into(&mut ended.reason);
@@ -333,7 +331,7 @@ async fn end_all(
     id: &ContainerId,
     pid: Pid,
     pid_namespace: Option<Arc<PidNamespace>>,
-) -> (Option<WaitStatus>, Option<Running<ProcessContainer>>) {
+) -> (Option<Reaped>, Option<Running<ProcessContainer>>) {
     // A pause may have begun while the leader exited. No pause begins, and none ends, after this.
     shared.runs.signal(id, StopSignal::Kill, |container| {
         container.kill_if_paused(&*shared.host.disk);
@@ -342,13 +340,7 @@ async fn end_all(
         // An error means that the group is gone already.
         let leftover = kill_process_group(pid, Signal::KILL);
         tracing::trace!(?leftover, container = %id, "ended the process group");
-        loop {
-            match waitpid(Some(pid), WaitOptions::empty()) {
-                Ok(found) => return found.map(|(_, status)| status),
-                Err(Errno::INTR) => {}
-                Err(_) => return None,
-            }
-        }
+        bosun_linux::reap(pid).ok()
     });
     if let Some(pid_namespace) = pid_namespace {
         pid_namespace.end().await;
@@ -380,12 +372,12 @@ fn only_zombies(processes: &[ProcessStat], group: Pid) -> bool {
 }
 
 fn ended(
-    status: Option<WaitStatus>,
+    status: Option<ExitStatus>,
     started_at: bosun_host::WallTime,
     finished_at: bosun_host::WallTime,
 ) -> Ended {
     let (exit_code, signal, reason, message) = match status {
-        Some(status) => match (status.exit_status(), status.terminating_signal()) {
+        Some(status) => match (status.code(), status.signal()) {
             (Some(0), _) => (0, 0, "Completed", ""),
             (Some(code), _) => (code, 0, "Error", ""),
             (None, Some(signal)) => (128 + signal, signal, "Error", ""),
@@ -406,6 +398,7 @@ fn ended(
         started_at: Some(started_at),
         finished_at,
         silent: false,
+        usage: None,
     }
 }
 

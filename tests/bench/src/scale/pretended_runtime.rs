@@ -119,6 +119,7 @@ impl<F: Fn(AgentNews) + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
                 started_at: Some(at),
                 finished_at: clock.wall(),
                 silent: true,
+                usage: None,
             };
             drop(events.send(RuntimeEvent::Ended { id, ended }).await);
         });

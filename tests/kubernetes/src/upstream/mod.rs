@@ -145,6 +145,13 @@ const ONLY_OURS: [Field; 15] = [
     ("core.v1.NodeLossPolicy", "pauseLimitSeconds", 3),
     ("core.v1.NodeLossPolicy", "watchdogSeconds", 4),
     ("core.v1.PodStatus", "onNodeLoss", 1000),
+    ("core.v1.PodStatus", "usage", 1001),
+    ("core.v1.RunUsage", "cpuMillis", 3),
+    ("core.v1.RunUsage", "durationMillis", 2),
+    ("core.v1.RunUsage", "memoryIsUpperBound", 6),
+    ("core.v1.RunUsage", "peakMemoryBytes", 4),
+    ("core.v1.RunUsage", "sampled", 5),
+    ("core.v1.RunUsage", "startMillis", 1),
 ];
 
 /// Packages that Kubernetes does not have.

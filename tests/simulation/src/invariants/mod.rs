@@ -3,6 +3,7 @@
 mod acknowledged;
 mod alarms;
 mod allocations;
+mod answers;
 mod claim_users;
 mod convergence;
 mod copies;
@@ -120,4 +121,5 @@ const ALL: &[(&str, Check)] = &[
     ),
     ("a request is carried out once", once::check),
     ("CronJobs fire once for each due time", firings::check),
+    ("each due time has one answer", answers::check),
 ];

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::manifests::{self, register_key, value_of};
 use super::owner;
 use crate::evidence::{Evidence, Submitted};
-use crate::settings::{CRON_PERIOD, LONGER_THAN_A_RUN, RARE_CRON_JOB};
+use crate::settings::{CRON_JOB, CRON_PERIOD, LONGER_THAN_A_RUN, RARE_CRON_JOB};
 use crate::shape::{Feature, Shape};
 use crate::world::{Machine, elapsed, key_of};
 
@@ -160,7 +160,7 @@ impl Player {
         }
         self.create(&manifests::secret()).await;
         if self.has(Feature::CronJobs) {
-            for (name, period) in [("cron", CRON_PERIOD), (RARE_CRON_JOB, LONGER_THAN_A_RUN)] {
+            for (name, period) in [(CRON_JOB, CRON_PERIOD), (RARE_CRON_JOB, LONGER_THAN_A_RUN)] {
                 self.create(&manifests::cron_job(name, period.as_secs())).await;
             }
         }
@@ -385,7 +385,7 @@ impl Player {
 
     /// Ends the firing of the CronJob, so that the state can come to rest.
     async fn suspend(&mut self) {
-        let key = &Key::new(Kind::CronJob, "default", "cron");
+        let key = &Key::new(Kind::CronJob, "default", CRON_JOB);
         let patch = &json!({"spec": {"suspend": true}});
         let patch = |client: Client| async move { client.patch(key, PatchKind::Merge, patch, false).await };
         while !matches!(self.request(u64::MAX, patch).await, Fate::Done(_)) {}

@@ -68,6 +68,7 @@ pub(crate) async fn observe(operator: &Operator) {
     if !converges(operator).await {
         return;
     }
+    read_due_times(operator).await;
     if shape.has(Feature::Restore) {
         evidence.notes().missing = Some("the restore has not ended".to_owned());
         restore(operator).await;
@@ -99,6 +100,26 @@ async fn converges(operator: &Operator) -> bool {
         }
     };
     timeout(CONVERGENCE_MAX, converging).await.is_ok()
+}
+
+/// Notes what each server says about the due times of the frequent CronJob. This comes before a restore, which begins without records.
+async fn read_due_times(operator: &Operator) {
+    if !operator.shape().has(Feature::CronJobs) {
+        return;
+    }
+    for server in operator.shape().survivor_addresses() {
+        let request = bosun_proto::api::FindJobRecordsRequest {
+            cron_job: crate::settings::CRON_JOB.to_owned(),
+            with_due_times: true,
+            ..Default::default()
+        };
+        // A server that does not answer has no answers, which breaks the invariant.
+        let found = client(operator, &server)
+            .job_records(request)
+            .await
+            .unwrap_or_default();
+        operator.evidence.notes().due_times.insert(server, found.records);
+    }
 }
 
 /// Whether the version of the state stands still for a while. Long runs wait longer, and so find slower loops.

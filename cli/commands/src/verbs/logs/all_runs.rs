@@ -2,9 +2,8 @@
 //! earlier runs.
 
 use crate::command_context::CommandContext;
-use crate::failure::{AlreadyReported, UsageError, render_api};
+use crate::failure::{AlreadyReported, render_api};
 use crate::output::line_prefix::Prefixer;
-use crate::output::names::reference;
 use crate::output::terminal::{Colour, print_bytes};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client, LogOptions, Query};
@@ -20,9 +19,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::search::Search;
-use super::{Args, gaps, past_run};
+use super::{Args, gaps, owners, past_run};
 use crate::verbs::container_runs;
-use crate::verbs::ownership::{parse_pod_or_owner, pod_controllers, pods_of};
+use crate::verbs::ownership::{pod_controllers, pods_of};
 
 /// How many runs are read at once. The server holds each one that comes from the archive in memory.
 const READERS_MAX: usize = 8;
@@ -64,35 +63,39 @@ impl Known<'_> {
 
 /// Shows it.
 pub(super) async fn show(context: &CommandContext, client: &Client, args: &Args) -> Result<()> {
-    let key = parse_pod_or_owner(context, args.what.as_deref().unwrap_or_default())?;
-    if key.kind == Kind::Pod {
-        let message = "--all needs one owner of pods as KIND/NAME, such as job/hello";
-        return Err(UsageError::new(message).into());
+    let keys = owners::named(context, client, args).await?;
+    let (mut kept, mut controllers) = (Vec::new(), Vec::new());
+    for key in &keys {
+        let owners = match client.get(key).await {
+            Ok(owner) => pod_controllers(client, owner).await?,
+            Err(error) if error.is_not_found() => Vec::new(),
+            Err(error) => return Err(error.into()),
+        };
+        let past = past_run::deleted_jobs(context, client, key, &owners).await;
+        kept.extend(retained(context, client, key, &owners, past).await?);
+        controllers.extend(owners);
     }
-    let owners = match client.get(&key).await {
-        Ok(owner) => pod_controllers(client, owner).await?,
-        Err(error) if error.is_not_found() => Vec::new(),
-        Err(error) => return Err(error.into()),
-    };
-    let past = past_run::deleted_jobs(context, client, &key, &owners).await;
-    let kept = kept(context, client, &key, &owners, past).await?;
-    let pods = if owners.is_empty() {
-        Vec::new()
-    } else {
-        let pods = Query::new(Kind::Pod, context.namespace());
-        pods_of(&owners, client.list_as::<Pod>(pods).await?)
-    };
-    if kept.is_empty() && pods.is_empty() {
-        bail!(
-            "{} has no pods, and nothing is kept of any",
-            reference(key.kind, &key.name)
-        );
+    let mut pods = Vec::new();
+    if !controllers.is_empty() {
+        pods = client
+            .list_as::<Pod>(Query::new(Kind::Pod, context.namespace()))
+            .await?;
+    }
+    if let Some(what) = &args.what {
+        pods = pods_of(&controllers, pods);
+        if kept.is_empty() && pods.is_empty() {
+            bail!("{what} has no pods, and nothing is kept of any");
+        }
     }
     let (outputs, failures) = gather(context, client, kept, &pods, args).await?;
     for failure in &failures {
         context.terminal.error(failure);
     }
-    for why in pods.iter().flat_map(|pod| never_started(pod, args)) {
+    for why in pods
+        .iter()
+        .filter(|_| args.what.is_some())
+        .flat_map(|pod| never_started(pod, args))
+    {
         context.terminal.note(&why);
     }
     print(context, args, &outputs)?;
@@ -104,7 +107,7 @@ pub(super) async fn show(context: &CommandContext, client: &Client, args: &Args)
 }
 
 /// What the servers keep of the pods of these and of past runs, or of the one with this key that is gone.
-async fn kept(
+async fn retained(
     context: &CommandContext,
     client: &Client,
     key: &Key,

@@ -3,6 +3,7 @@
 mod all_runs;
 mod deleted_pod;
 mod gaps;
+mod owners;
 mod past_run;
 mod search;
 
@@ -38,13 +39,13 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// The arguments of `logs`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  bosun logs hello-x7k2p\n  bosun logs -f job/hello\n  bosun logs cronjob/nightly\n  bosun logs -l app=web --tail=20\n  bosun logs job/hello --all\n  bosun logs cronjob/nightly --grep timeout --since=7d"
+    after_help = "Examples:\n  bosun logs hello-x7k2p\n  bosun logs -f job/hello\n  bosun logs cronjob/nightly\n  bosun logs -l app=web --tail=20\n  bosun logs job/hello --all\n  bosun logs cronjob/nightly --grep timeout --since=7d\n  bosun logs pipeline/extract\n  bosun logs --grep 'order 4711'"
 )]
 pub struct Args {
-    /// A pod, or KIND/NAME of what owns pods: job/x, cronjob/x for its last run, deploy/x
+    /// A pod, or KIND/NAME of what owns pods: job/x, cronjob/x or pipeline/x for its last run, deploy/x
     #[arg(
         value_name = "POD",
-        required_unless_present = "selector",
+        required_unless_present_any = ["selector", "grep"],
         conflicts_with = "selector"
     )]
     what: Option<String>,
@@ -79,7 +80,7 @@ pub struct Args {
     #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
     since: Option<Duration>,
     /// Only lines with this text, in any case unless it has capital letters; may be given several times. For the owner of pods, it
-    /// searches what --all shows
+    /// searches what --all shows. Without a pod or owner, it searches the namespace
     #[arg(long, value_name = "TEXT")]
     grep: Vec<String>,
     /// Put the pod's and container's name in front of each line
@@ -90,6 +91,9 @@ pub struct Args {
 /// Shows the output asked for.
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
+    if args.what.is_none() && args.selector.is_none() && (args.follow || args.previous) {
+        return Err(UsageError::new("-f and -p need a pod, an owner of pods or -l").into());
+    }
     if args.wants_all_runs() {
         return all_runs::show(context, &client, &args).await;
     }
@@ -118,7 +122,11 @@ impl Args {
         let kind = self.what.as_deref().and_then(|what| what.split_once('/'));
         let is_owner = kind.is_some_and(|(kind, _)| Kind::parse_word(kind) != Some(Kind::Pod));
         let asks_for_part = self.all_pods || self.all_containers || self.follow || self.previous;
-        self.all || (is_owner && !self.grep.is_empty() && !asks_for_part)
+        let is_namespace = self.what.is_none() && self.selector.is_none();
+        self.all
+            || is_namespace
+            || owners::pipeline(self).is_some()
+            || (is_owner && !self.grep.is_empty() && !asks_for_part)
     }
 
     fn since_seconds(&self) -> Option<i64> {

@@ -72,7 +72,8 @@ pub(super) async fn deleted_jobs(
     let runs = records(client, owner, RUNS_MAX).await.into_iter();
     if runs.len() == RUNS_MAX as usize {
         context.terminal.warning(&format!(
-            "only the last {RUNS_MAX} runs are included; `bosun logs job/NAME` shows an earlier one"
+            "only the last {RUNS_MAX} runs of cronjob/{} are included; `bosun logs job/NAME` shows an earlier one",
+            owner.name
         ));
     }
     let runs = runs.map(|run| (key_of(&run), run.metadata.unwrap_or_default().uid));

@@ -358,6 +358,8 @@ impl<'a> Follower<'a> {
             (Outcome::Failed, Some(code)) => return u8::try_from(code).unwrap_or(1),
             (Outcome::Deleted, _) if self.is_interrupted() => return INTERRUPTED,
             (Outcome::Deleted, _) => "the Job was deleted before it ended".to_owned(),
+            // The message begins with the cause, and names the reason.
+            (Outcome::Failed, _) if !["", &result.reason].contains(&&*result.cause) => result.message.clone(),
             (Outcome::Failed | Outcome::Unspecified, _) => format!("{}: {}", result.reason, result.message),
         };
         self.context.terminal.error(&format!("{subject}: {why}"));

@@ -1,6 +1,7 @@
-//! Updates the list of active Jobs, the last result and the time of the last success from the Jobs.
+//! Updates the list of active Jobs, the last result, the time of the last success and the longest runs from the Jobs.
 
-use bosun_core::kinds::cron_job::{self, last_result};
+use bosun_core::kinds::cron_job::longest_runs::LongestRuns;
+use bosun_core::kinds::cron_job::{self, RUNS_FORMAT, last_result};
 use bosun_core::kinds::job::retry::INSTANTIATE;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::wrong_time::AHEAD_MAX_SECONDS;
@@ -26,6 +27,8 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
         context.status().active.retain(|active| active.uid != listed.uid);
     }
     let last_possible = context.now.plus_seconds(AHEAD_MAX_SECONDS);
+    let known = LongestRuns::of(context.cron_job);
+    let mut longest = known.clone();
     for found in context.jobs.clone() {
         if job::outcome_of(found).is_none() && !is_listed(context, found) {
             let name = &found.metadata().name;
@@ -46,7 +49,17 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
         {
             let last = &mut context.status().last_successful_time;
             *last = Some(last.map_or(end, |last| last.max(end)));
+            if let Some(start) = job::status(found).start_time {
+                longest.add(
+                    end.whole_seconds(),
+                    end.millis_since(start).max(0) / 1_000,
+                    last_possible,
+                );
+            }
         }
+    }
+    if longest != known && context.snapshot.entry_format() >= RUNS_FORMAT {
+        longest.store(&mut context.wanted);
     }
 }
 

@@ -4,6 +4,7 @@ use bosun_core::admission::pod_template::REFUSED_SECONDS;
 use bosun_core::admission::review::may_delete;
 use bosun_core::admission::{Propagation, deletion, limits};
 use bosun_core::cron::{Schedule, Zone};
+use bosun_core::kinds::cron_job::parameters::Parameters;
 use bosun_core::kinds::cron_job::{REPLACED_MESSAGE, REPLACED_REASON, SCHEDULED_ANNOTATION, active_job};
 use bosun_core::kinds::job::retry::INSTANTIATE;
 use bosun_core::kinds::{self, is_controlled_by, job};
@@ -25,10 +26,10 @@ use crate::waiting_limit;
 const WAITING_JOBS_MAX: usize = 500;
 
 /// What starts a run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
+#[derive(Clone, Copy)]
+pub(super) enum Origin<'a> {
     Schedule,
-    Trigger,
+    Trigger(&'a Parameters),
 }
 
 /// The due time that the schedule has created a Job for, in the local time of its CronJob's zone at that time.
@@ -53,7 +54,7 @@ pub(super) fn create_unless_forbidden(
     if context.spec().concurrency_policy != "Replace" && has_too_many_waiting_jobs(context) {
         let message = "no more Jobs are started for now, because too many earlier ones have no pod on a node; `bosun describe \
                        job` says why";
-        context.note_state("TooManyWaitingJobs", message.to_owned(), true);
+        context.note_obstacle("TooManyWaitingJobs", message.to_owned());
         return false;
     }
     create_job(context, table, scheduled)
@@ -101,7 +102,7 @@ pub(super) fn create_job(
         let found = context.snapshot.find::<Job>(&step.namespace, &name);
         if found.is_some_and(|found| !is_controlled_by(found.metadata(), step)) {
             let message = format!("cannot start the run of {time}: another job is called {name}");
-            context.note_state("FailedCreate", message, true);
+            context.note_obstacle("FailedCreate", message);
             return false;
         }
         present.push(found);
@@ -199,14 +200,10 @@ pub(super) fn new_jobs(
     context: &mut CronJobContext<'_>,
     suffix: &str,
     time: &str,
-    origin: Origin,
+    origin: Origin<'_>,
 ) -> Option<Vec<Object>> {
     if let Membership::Blocked(why) = context.membership {
-        context.note_state(
-            "FailedCreate",
-            format!("cannot start the run of {time}: {why}"),
-            true,
-        );
+        context.note_obstacle("FailedCreate", format!("cannot start the run of {time}: {why}"));
         return None;
     }
     let names = context.steps.iter().map(|step| step.metadata().name.as_str());
@@ -222,14 +219,18 @@ pub(super) fn new_jobs(
         cleanup: pipeline.map(Pipeline::cleanup_steps).unwrap_or_default(),
         settings: context.settings,
     };
+    let parameters = match origin {
+        Origin::Schedule => &Parameters::new(),
+        Origin::Trigger(parameters) => parameters,
+    };
     let mut jobs = Vec::new();
     for step in context.steps {
         let name = &layout.jobs[step.metadata().name.as_str()];
-        let mut object = Object::from(job_for(step, name, time));
+        let mut object = Object::from(job_for(step, name, time, parameters));
         let metadata = object.metadata_mut();
         metadata.uid = derived_uid(&step.metadata().uid, name, context.snapshot.version());
         metadata.creation_timestamp = Some(context.now);
-        if origin == Origin::Trigger {
+        if matches!(origin, Origin::Trigger(_)) {
             metadata
                 .annotations
                 .insert(INSTANTIATE.0.to_owned(), INSTANTIATE.1.to_owned());
@@ -245,7 +246,7 @@ pub(super) fn new_jobs(
             .collect();
         if !wrong.is_empty() {
             let message = format!("Error creating job {name}: {}", wrong.join("; "));
-            context.note_state("FailedCreate", message, true);
+            context.note_obstacle("FailedCreate", message);
             return None;
         }
         jobs.push(object);
@@ -256,7 +257,7 @@ pub(super) fn new_jobs(
             1 => format!("job {run}"),
             count => format!("one of the {count} jobs of run {run}, so none is created"),
         };
-        context.note_state("FailedCreate", format!("Error creating {what}: {why}"), true);
+        context.note_obstacle("FailedCreate", format!("Error creating {what}: {why}"));
         context.plan.requeue_at(context.now.plus_seconds(REFUSED_SECONDS));
         return None;
     }

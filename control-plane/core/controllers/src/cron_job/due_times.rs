@@ -1,6 +1,7 @@
 //! Finds the due times that have passed, and starts a Job for them if the CronJob allows it.
 
 use bosun_core::cron::{self, Schedule, Zone};
+use bosun_core::kinds::cron_job::unstarted::{Cause, Stretch};
 use bosun_core::kinds::cron_job::{self, CAUGHT_UP_MAX, CatchUp, Options, QUEUED_ANNOTATION, since};
 use bosun_proto::Resource;
 use chrono::{DateTime, TimeDelta, Utc};
@@ -40,13 +41,10 @@ impl Timetable {
 
 pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     let Some((schedule, zone)) = readable(context) else {
-        return;
+        return hold_unstarted(context);
     };
     let last_possible = clock_set_back::last_possible(context).into();
     let from = start_of_search(context, &schedule, &zone, last_possible);
-    if context.spec().suspend == Some(true) || bosun_core::rehearsal::is_on(context.snapshot) {
-        return;
-    }
     let options = Options::of(context.settings);
     let expected = cron_job::status(context.cron_job).next_schedule_time;
     let table = Timetable {
@@ -57,6 +55,15 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         until: DateTime::<Utc>::from(context.now) - options.delay,
         expected: expected.map(|expected| DateTime::<Utc>::from(expected) - options.delay),
     };
+    if is_paused(context) {
+        let kept = if options.catch_up == CatchUp::All {
+            CAUGHT_UP_MAX
+        } else {
+            1
+        };
+        let due = cron::last_due(&table.schedule, &table.zone, from, table.until, kept);
+        return give_up_before(context, &table, due.first().copied());
+    }
     let latest = cron::missed(&table.schedule, &table.zone, from, table.until).latest;
     if let Some(next) = table.schedule.next_after(latest.unwrap_or(from), &table.zone) {
         context.plan.requeue_at((next + options.delay).into());
@@ -70,6 +77,8 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     let due = latest.map_or_else(Vec::new, |latest| {
         may_start(context, &table, options.catch_up, latest)
     });
+    let after_latest = latest.map(|latest| latest + TimeDelta::seconds(1));
+    give_up_before(context, &table, due.first().copied().or(after_latest));
     if let Some(depth) = options.queue {
         // The next search begins after them.
         if let Some(first) = due.first().copied().or(latest) {
@@ -82,11 +91,43 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         return;
     }
     queue::drop_all(context, &table);
-    if let Some(first) = due.first()
-        && create_job::create_unless_forbidden(context, &table, *first)
-    {
-        since::record_due(&mut context.wanted, *first, &table.zone);
-        tell_skipped(context, &table, *first);
+    let Some(&first) = due.first() else {
+        return;
+    };
+    if create_job::create_unless_forbidden(context, &table, first) {
+        since::record_due(&mut context.wanted, first, &table.zone);
+        tell_skipped(context, &table, first);
+    } else {
+        hold_unstarted(context);
+    }
+}
+
+/// Whether a person keeps the schedule from starting runs. Notes why.
+fn is_paused(context: &mut CronJobContext<'_>) -> bool {
+    if context.spec().suspend == Some(true) {
+        context.hold(Cause::Suspended, "the CronJob was suspended", None);
+    } else if bosun_core::rehearsal::is_on(context.snapshot) {
+        context.hold(Cause::Suspended, "the cluster is a rehearsal", None);
+    } else if let Some(window) = context.window.clone() {
+        let message = format!("paused by {}: {}", window.by, window.reason);
+        context.hold(Cause::Maintenance, &message, Some(window.until));
+    }
+    // Triggered runs wait for the window, even if the CronJob is suspended.
+    if let Some(window) = &context.window {
+        context.plan.requeue_at(window.until);
+    }
+    context.findings.hold.is_some()
+}
+
+fn hold_unstarted(context: &mut CronJobContext<'_>) {
+    let (cause, message) = context.why_not_started();
+    context.hold(cause, &message, None);
+}
+
+/// Notes that the due times before `kept` will not start, if there are any.
+fn give_up_before(context: &mut CronJobContext<'_>, table: &Timetable, kept: Option<DateTime<Utc>>) {
+    if let Some(kept) = kept.filter(|kept| table.schedule.next_after(table.from, &table.zone) < Some(*kept)) {
+        context.findings.lost_until = Some((kept - TimeDelta::seconds(1)).into());
     }
 }
 
@@ -200,11 +241,11 @@ pub(super) fn readable(context: &mut CronJobContext<'_>) -> Option<(Schedule, Zo
     match (schedule, zone) {
         (Ok(schedule), Ok(zone)) => Some((schedule, zone)),
         (Err(error), _) => {
-            context.note_state("UnparseableSchedule", format!("spec.schedule: {error}"), true);
+            context.note_obstacle("UnparseableSchedule", format!("spec.schedule: {error}"));
             None
         }
         (_, Err(error)) => {
-            context.note_state("UnknownTimeZone", format!("spec.timeZone: {error}"), true);
+            context.note_obstacle("UnknownTimeZone", format!("spec.timeZone: {error}"));
             None
         }
     }
@@ -227,6 +268,13 @@ fn start_of_search(
         // Without a record, this is the first decision about the CronJob.
         None => created.unwrap_or(context.now).to_string(),
         Some(_) => {
+            let why = "it waited for an earlier run when the schedule was changed";
+            let queued = cron_job::queued(context.cron_job);
+            context
+                .findings
+                .dropped
+                .extend(queued.map(|due| Stretch::single(due, Cause::Overlap, why)));
+            context.findings.lost_until = Some(context.now);
             context
                 .wanted
                 .metadata_mut()

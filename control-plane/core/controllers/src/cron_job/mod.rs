@@ -5,10 +5,12 @@
 //!
 //! [`active_jobs`] updates the status from earlier Jobs, [`old_jobs`] deletes old ones, [`due_times`] finds what is
 //! due, [`queue`] holds starts back while a Job runs, if the CronJob asks for that, and [`create_job`] creates the
-//! Job. [`clock_set_back`] says which stored times count. [`triggered`] starts the runs that people ask for.
+//! Job. [`clock_set_back`] says which stored times count. [`triggered`] starts the runs that people ask for. [`accounting`] notes
+//! why the other due times get no Job.
 //!
 //! The decision about the first step of a [pipeline](bosun_core::pipelines) starts the Jobs of all steps, and [`ended_runs`] ends their runs.
 
+mod accounting;
 mod active_jobs;
 mod clock_set_back;
 mod create_job;
@@ -22,7 +24,9 @@ mod triggered;
 use std::sync::Arc;
 
 use bosun_core::event;
+use bosun_core::kinds::cron_job::unstarted::Unstarted;
 use bosun_core::kinds::{cron_job, job};
+use bosun_core::maintenance_window::{self, CLUSTER_WINDOW_ANNOTATION, MaintenanceWindow};
 use bosun_core::pipelines::{Membership, connected};
 use bosun_core::plan::{Note, Plan};
 use bosun_core::state::{Change, Snapshot, Write};
@@ -79,6 +83,12 @@ impl Controller for CronJobController {
                 owners.dedup();
                 owners
             }
+            Object::Namespace(_) => maintenance_window::changed(change.old.as_ref(), change.new.as_ref())
+                .flat_map(|annotation| {
+                    let namespace = (annotation != CLUSTER_WINDOW_ANNOTATION).then_some(&*change.key.name);
+                    snapshot.list(Kind::CronJob, namespace).map(Object::key)
+                })
+                .collect(),
             _ => Vec::new(),
         }
     }
@@ -126,12 +136,15 @@ fn decide_runs(context: &mut CronJobContext<'_>) {
     if let Membership::Blocked(why) = context.membership {
         context.note_state("BlockedStep", format!("the CronJob starts no Jobs: {why}"), true);
     }
-    if !triggered::take_turn(context) {
+    if triggered::take_turn(context) {
+        context.findings.hold = Unstarted::of(context.cron_job).hold;
+    } else {
         due_times::start_due_jobs(context);
     }
     if context.plan.writes.is_empty() {
         triggered::start_next(context);
     }
+    accounting::update(context);
     let settings = context
         .membership
         .pipeline()
@@ -141,7 +154,8 @@ fn decide_runs(context: &mut CronJobContext<'_>) {
         context.now,
         context.snapshot.time_zones(),
     );
-    let next = next.filter(|_| !matches!(context.membership, Membership::Blocked(_)));
+    let next =
+        next.filter(|_| !matches!(context.membership, Membership::Blocked(_)) && context.window.is_none());
     for step in context.wanted_steps() {
         // Cut to whole seconds, as stored times are: an older server may have stored a creation time with a fraction,
         // and the difference would be written again and again.
@@ -189,6 +203,9 @@ struct CronJobContext<'a> {
     later_steps: Vec<CronJob>,
     /// The CronJob with the settings that hold for all `steps`.
     settings: &'a CronJob,
+    /// The maintenance window that holds the CronJob.
+    window: Option<MaintenanceWindow>,
+    findings: accounting::Findings,
     plan: Plan,
 }
 
@@ -212,6 +229,8 @@ impl<'a> CronJobContext<'a> {
             steps,
             later_steps: steps[1..].iter().map(|step| step.as_ref().clone()).collect(),
             settings,
+            window: MaintenanceWindow::holding(snapshot, &cron_job.metadata().namespace, now),
+            findings: accounting::Findings::default(),
             plan: Plan::default(),
         }
     }
@@ -258,6 +277,12 @@ impl<'a> CronJobContext<'a> {
         }
     }
 
+    /// Adds a warning about why the CronJob creates no Job.
+    fn note_obstacle(&mut self, reason: &str, message: String) {
+        self.findings.obstacle = Some(message.clone());
+        self.note_state(reason, message, true);
+    }
+
     /// Whether there is an Event with this note.
     fn is_recorded(&self, reason: &str, message: String) -> bool {
         event::is_recorded(self.snapshot, &self.new_note(reason, message, false), NAME)
@@ -270,6 +295,7 @@ impl<'a> CronJobContext<'a> {
             reason: reason.to_owned(),
             message,
             warning,
+            failed_pod: None,
         }
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use bosun_core::kinds::cron_job::unstarted::{Cause, Stretch};
 use bosun_core::kinds::cron_job::{self, ON_OVERLAP_ANNOTATION, QUEUED_ANNOTATION};
 use bosun_proto::Resource;
 use bosun_proto::scalars::Time;
@@ -27,10 +28,20 @@ pub(super) fn update(
     if !context.has_active_jobs() {
         while let Some(first) = waiting.pop_front() {
             started += 1;
-            if !is_late(context, table, first) {
-                create_job::create_job(context, table, first);
-                break;
+            if is_late(context, table, first) {
+                give_up(
+                    context,
+                    [first],
+                    Cause::Overlap,
+                    "it waited for longer than startingDeadlineSeconds",
+                );
+                continue;
             }
+            if !create_job::create_job(context, table, first) {
+                let (cause, why) = context.why_not_started();
+                give_up(context, [first], cause, &why);
+            }
+            break;
         }
     }
     let known = waited.saturating_sub(started);
@@ -47,20 +58,41 @@ pub(super) fn update(
         };
         context.note("JobAlreadyActive", message);
     }
-    waiting.truncate(depth);
+    let why =
+        format!("an earlier run was still active, and {ON_OVERLAP_ANNOTATION} lets {depth} due times wait");
+    give_up(
+        context,
+        waiting.drain(depth.min(waiting.len())..),
+        Cause::Overlap,
+        &why,
+    );
     store(context, &waiting);
 }
 
 /// Drops all waiting due times, because the CronJob asks for no queue any more.
 pub(super) fn drop_all(context: &mut CronJobContext<'_>, table: &Timetable) {
-    let count = waiting(context, table).len();
+    let waiting = waiting(context, table);
+    let count = waiting.len();
     if count > 0 {
         let message = format!(
             "{count} starts that waited are skipped: {ON_OVERLAP_ANNOTATION} asks for no queue any more"
         );
+        give_up(context, waiting, Cause::Overlap, &message);
         context.note("SkippedSchedule", message);
         store(context, &VecDeque::new());
     }
+}
+
+fn give_up(
+    context: &mut CronJobContext<'_>,
+    times: impl IntoIterator<Item = DateTime<Utc>>,
+    cause: Cause,
+    why: &str,
+) {
+    let stretches = times
+        .into_iter()
+        .map(|time| Stretch::single(time.into(), cause, why));
+    context.findings.dropped.extend(stretches);
 }
 
 fn is_late(context: &mut CronJobContext<'_>, table: &Timetable, time: DateTime<Utc>) -> bool {
@@ -86,10 +118,7 @@ fn waiting(context: &CronJobContext<'_>, table: &Timetable) -> VecDeque<DateTime
     let last_possible = Time::from(table.last_possible);
     let last = cron_job::status(context.cron_job).last_schedule_time;
     let last = last.filter(|last| *last <= last_possible);
-    let text = context.wanted.metadata().annotations.get(QUEUED_ANNOTATION);
-    let times = text.into_iter().flat_map(|text| text.split(' '));
-    times
-        .filter_map(|time| time.parse::<Time>().ok())
+    cron_job::queued(&context.wanted)
         .filter(|time| *time <= last_possible && last.is_none_or(|last| *time > last))
         .map(DateTime::from)
         .collect()

@@ -1,10 +1,10 @@
-//! Starts the runs that people have asked for with `bosun trigger`, also while the schedule is suspended.
+//! Starts the runs that people have asked for with `bosun trigger`, also while the schedule is suspended, but not in a maintenance window.
 
 use bosun_core::kinds::cron_job::triggers::{self, Trigger};
-use bosun_core::kinds::cron_job::{self, CatchUp, LAST_RESULT_ANNOTATION, Options};
+use bosun_core::kinds::cron_job::{self, CatchUp, LAST_RESULT_ANNOTATION, Options, parameters};
 use bosun_core::pipelines::PIPELINES_FORMAT;
 use bosun_proto::Resource;
-use bosun_proto::batch_v1::Job;
+use bosun_proto::batch_v1::{CronJob, Job};
 use chrono::{DateTime, Utc};
 
 use super::create_job::{self, Origin};
@@ -40,6 +40,7 @@ pub(super) fn start_next(context: &mut CronJobContext<'_>) {
         return;
     };
     let must_wait = context.snapshot.entry_format() < PIPELINES_FORMAT
+        || context.window.is_some()
         || (context.spec().concurrency_policy != "Allow" && context.has_active_jobs())
         || create_job::has_too_many_waiting_jobs(context);
     if !must_wait
@@ -84,7 +85,12 @@ fn start(context: &mut CronJobContext<'_>, trigger: &Trigger) -> bool {
             "the schedule has to catch up on earlier due times first; trigger those too, or resume it",
         ),
     ];
-    if let Some((_, why)) = obstacles.into_iter().find(|(holds, _)| *holds) {
+    // The template may have changed since the trigger. Without its parameters, the run would do other work.
+    let steps: Vec<&CronJob> = context.steps.iter().map(AsRef::as_ref).collect();
+    let obstacle = obstacles
+        .into_iter()
+        .find_map(|(holds, why)| holds.then(|| why.to_owned()));
+    if let Some(why) = obstacle.or_else(|| parameters::obstacle(&steps, &trigger.parameters)) {
         context.note_state(
             "SkippedTrigger",
             format!("the triggered run of {time} is skipped: {why}"),
@@ -92,11 +98,13 @@ fn start(context: &mut CronJobContext<'_>, trigger: &Trigger) -> bool {
         );
         return true;
     }
-    let Some(jobs) = create_job::new_jobs(context, &suffix, &time, Origin::Trigger) else {
+    let Some(jobs) = create_job::new_jobs(context, &suffix, &time, Origin::Trigger(&trigger.parameters))
+    else {
         return false;
     };
     create_job::write_jobs(context, jobs);
     if is_owed {
+        context.findings.lost_until = Some(trigger.due.plus_seconds(-1));
         create_job::record_start(context, due);
     }
     true

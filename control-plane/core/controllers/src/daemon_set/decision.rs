@@ -22,7 +22,7 @@ use prost::Message as _;
 use super::node_pods::{Eligibility, NodePods, add_tolerations, nodes_with_pods};
 use super::{NAME, status};
 use crate::controller::{hold_back, set_over_quota};
-use crate::early_failure::delays_replacement_until;
+use crate::early_failure::{delays_replacement_until, failure_note};
 use crate::pod_names::{self, NewNames};
 use crate::revisions::{self, RevisionOwner, Revisions, revision_of};
 use crate::{availability, pod_changes, waiting_limit};
@@ -114,6 +114,11 @@ impl<'a> DaemonSetDecision<'a> {
     /// Deletes the pods of a node that have ended or are too many, and creates a missing one.
     fn tidy(&mut self, node: usize) {
         for pod in self.surplus(node) {
+            if pod::status(&pod).reason == pod::EVICTED && self.plan.room() > 0 {
+                let message = format!("The pod on node {} was evicted", pod::spec(&pod).node_name);
+                let note = failure_note(self.set.as_ref(), &pod, "FailedDaemonPod", message);
+                self.plan.notes.push(note);
+            }
             self.delete(node, &pod);
         }
         let NodePods {

@@ -33,7 +33,7 @@ enum Fate {
 pub(super) fn add(snapshot: &Snapshot, status: &mut NotificationStatus, nodes: &[ProblemSubject], now: Time) {
     let recreations: Vec<&Event> = snapshot
         .all::<Event>(None)
-        .filter(|event| event.reason == "RecreatingFailedPod")
+        .filter(|event| event.reason == "RecreatingFailedPod" && event.action != pod::EVICTED)
         .map(AsRef::as_ref)
         .collect();
     for node in nodes {
@@ -86,7 +86,8 @@ fn workloads(snapshot: &Snapshot, node: &str, recreations: &[&Event], since: Tim
     let of_events = recreations
         .iter()
         .filter(|event| {
-            event.last_timestamp >= Some(since) && event.message.split(' ').any(|word| word == node)
+            event.last_timestamp >= Some(since)
+                && event.related.as_ref().is_some_and(|related| related.name == node)
         })
         .filter_map(|event| snapshot.by_uid(&event.involved_object.as_ref()?.uid).cloned());
     of_pods

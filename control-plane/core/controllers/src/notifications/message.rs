@@ -1,21 +1,27 @@
 //! When the next message of a Notification is due, and what it says.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bosun_core::kinds::cron_job::REPLACED_REASON;
+use bosun_core::kinds::notification::spec;
 use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Backoff, Resource};
 
+use super::last_lines::lacks_line;
 use super::news::CANNOT_START;
 use super::outage_kind::OutageKind;
 use super::pipeline_news::PIPELINE_RUN;
 use super::servers::DIFFERS;
 use super::subject::SERVER;
+use super::urgency::Urgency;
 use super::{CENTRAL_NAMESPACE, has_come, problems};
 
 /// How long a message waits for what happens next, so that a burst of failures gives one message.
 const GATHER_SECONDS: i64 = 3;
+/// How long it waits instead while the leader still reads a line of output.
+const OUTPUT_SECONDS: i64 = 8;
 /// The pauses between messages.
 const PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(10));
 const PAUSE_SECONDS_MAX: i64 = PAUSES.longest().as_secs().cast_signed();
@@ -40,23 +46,58 @@ pub struct NotificationMessage {
 }
 
 /// When the next message is due; `None` if there is nothing to tell.
-pub(super) fn due_at(generation: i64, status: &NotificationStatus, now: Time) -> Option<Time> {
-    if status.greeted_generation < generation {
+pub(super) fn due_at(notification: &Notification, status: &NotificationStatus, now: Time) -> Option<Time> {
+    if status.greeted_generation < notification.metadata().generation {
         return Some(now);
     }
     let problems = status.problems.iter();
     let first = problems.filter_map(|problem| problem.untold_since).min();
     // Problems that found no room while the last message was under way.
     let first = first.or(status.last_message_time.filter(|_| status.omitted_problems > 0))?;
-    let gathered = first.plus_seconds(GATHER_SECONDS);
+    let awaits_line = spec(notification).include_output && status.problems.iter().any(lacks_line);
+    let gathered = |first: Time| {
+        first.plus_seconds(if awaits_line {
+            OUTPUT_SECONDS
+        } else {
+            GATHER_SECONDS
+        })
+    };
     let last = status.last_message_time;
     let paused = last.map(|last| last.plus(PAUSES.after(status.recent_messages.max(1).cast_unsigned())));
-    let due = paused.map_or(gathered, |paused| paused.max(gathered));
+    let due = paused.into_iter().fold(gathered(first), Time::max);
+    let urgent = status.problems.iter().filter_map(|problem| {
+        let urgency = Some(Urgency::of(problem)).filter(|urgency| *urgency != Urgency::Ordinary)?;
+        let gathered = gathered(problem.untold_since?);
+        Some(
+            end_of_pause(status, urgency, now)
+                .into_iter()
+                .fold(gathered, Time::max),
+        )
+    });
+    let due = urgent.fold(due, Time::min);
     Some(if has_come(due, now, PAUSE_SECONDS_MAX) {
         now
     } else {
         due
     })
+}
+
+/// When the pause ends that follows the recent messages about problems of this or a higher urgency. Only those that still last count,
+/// because the others have left the list.
+fn end_of_pause(status: &NotificationStatus, urgency: Urgency, now: Time) -> Option<Time> {
+    let problems = status
+        .problems
+        .iter()
+        .filter(|problem| Urgency::of(problem) <= urgency);
+    let recent: BTreeSet<Time> = problems
+        .filter_map(|problem| problem.told_time)
+        .filter(|told| (0..QUIET_SECONDS * 1_000).contains(&now.millis_since(*told)))
+        .collect();
+    Some(
+        recent
+            .last()?
+            .plus(PAUSES.after(u32::try_from(recent.len()).unwrap_or(u32::MAX))),
+    )
 }
 
 /// Takes in that a message was sent.
@@ -83,7 +124,7 @@ impl NotificationMessage {
             .filter(|problem| problem.untold_since.is_some());
         let mut problems: Vec<Problem> = untold.cloned().collect();
         // A dead node comes before the outages that it causes, because a long text is cut at its end.
-        problems.sort_by_key(OutageKind::of);
+        problems.sort_by_key(|problem| (Urgency::of(problem), OutageKind::of(problem)));
         Self {
             generation: metadata.generation,
             namespace: metadata.namespace.clone(),
@@ -227,6 +268,10 @@ pub(super) fn detail(problem: &Problem) -> String {
     if problem.end_time.is_some() && !is_over_before_told(problem) {
         return format!("Before: {message}");
     }
+    let message = match problem.last_line.as_deref().unwrap_or_default() {
+        "" => message.to_owned(),
+        line => format!("{message}. Last line: \"{line}\""),
+    };
     let command = match (problem.kind.as_str(), problem.job_name.as_str()) {
         ("Deployment", _) => format!("describe deployment {name} -n {namespace}"),
         ("Node", _) => format!("describe node {name}"),

@@ -32,7 +32,7 @@ pub(super) fn send(
     plan: &mut Plan,
 ) {
     let metadata = notification.metadata();
-    let Some(due) = message::due_at(metadata.generation, status, now) else {
+    let Some(due) = message::due_at(notification, status, now) else {
         return;
     };
     if due > now {

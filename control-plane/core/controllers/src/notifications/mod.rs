@@ -8,6 +8,7 @@
 //! controller creates by itself. [`pings`] are for watchdogs of CronJobs, and need no Notification.
 
 mod address;
+pub mod last_lines;
 mod lost_work;
 mod message;
 mod message_job;
@@ -20,6 +21,7 @@ pub mod post;
 mod problems;
 pub mod servers;
 mod subject;
+mod urgency;
 mod webhook;
 
 use std::sync::Arc;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bosun_core::job_records::record_at;
 use bosun_core::kinds::cron_job;
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::deployment::{condition, status};
@@ -105,7 +106,17 @@ fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
 /// Why a Job has failed; `None` if it has not.
 pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
     let failure = problems::of_job(snapshot, job).filter(|found| found.severity == Severity::Failed)?;
-    Some(failure.message)
+    // The record also finds a pod that the Job has deleted, as it does after too many restarts.
+    let record = record_at(
+        snapshot,
+        job,
+        job.metadata().resource_version.parse().unwrap_or(0),
+    );
+    Some(if record.cause == record.reason {
+        failure.message
+    } else {
+        record.message
+    })
 }
 
 /// That a Job has begun to be stuck.

@@ -11,19 +11,23 @@ pub(super) enum OutageKind {
     CannotStart,
     WaitsForNode,
     Degraded,
+    EvictionLoop,
+    RunsTooLong,
     BackupOverdue,
     /// Stands for the outages that the list has no room for.
     Further,
 }
 
 impl OutageKind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Down,
         Self::NodeUnhealthy,
         Self::ClaimLost,
         Self::CannotStart,
         Self::WaitsForNode,
         Self::Degraded,
+        Self::EvictionLoop,
+        Self::RunsTooLong,
         Self::BackupOverdue,
         Self::Further,
     ];
@@ -42,6 +46,8 @@ impl OutageKind {
             Self::CannotStart => "WorkCannotStart",
             Self::WaitsForNode => "WorkWaitsForNode",
             Self::Degraded => "WorkloadDegraded",
+            Self::EvictionLoop => "WorkloadEvicted",
+            Self::RunsTooLong => "CronJobRunsTooLong",
             Self::BackupOverdue => "ClusterBackupOverdue",
             Self::Further => "BosunFurtherOutages",
         }
@@ -56,6 +62,8 @@ impl OutageKind {
             Self::CannotStart => ("cannot start", "is no longer blocked"),
             Self::WaitsForNode => ("waits for its node", "no longer waits for its node"),
             Self::Degraded => ("lacks replicas", "no longer lacks replicas"),
+            Self::EvictionLoop => ("keeps being evicted", "is no longer evicted"),
+            Self::RunsTooLong => ("runs too long", "no longer runs too long"),
             Self::BackupOverdue => ("has no recent backup", "has a recent backup again"),
             Self::Further => ("has more outages than it can list", "lists all outages again"),
         }

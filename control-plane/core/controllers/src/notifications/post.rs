@@ -26,7 +26,7 @@ pub fn due_at(notification: &Notification, now: Time) -> Option<Time> {
     if spec(notification).secret_name.is_empty() || notification.metadata().deletion_timestamp.is_some() {
         return None;
     }
-    message::due_at(notification.metadata().generation, status(notification), now)
+    message::due_at(notification, status(notification), now)
 }
 
 /// What a Notification has to tell now. `None` if it is gone.

@@ -6,6 +6,7 @@ use bosun_proto::scalars::Time;
 use super::news::{CANNOT_START, News, NewsKind};
 use super::outage_kind::OutageKind;
 use super::subject::{ProblemSubject, SERVER};
+use super::urgency::Urgency;
 
 /// The most problems in the list, besides outages and those of servers. Each change of the status writes the whole list.
 pub const PROBLEMS_MAX: usize = 50;
@@ -116,6 +117,7 @@ pub(super) fn new_problem(
         end_time: None,
         untold_since: Some(now),
         told_time: None,
+        last_line: None,
     }
 }
 
@@ -127,6 +129,7 @@ fn happen_again(known: &mut Problem, again: Problem, now: Time) {
     known.reason = again.reason;
     known.message = again.message;
     known.job_name = again.job_name;
+    known.last_line = None;
     known.latest_time = again.latest_time;
     known.count = known.count.saturating_add(1);
     let is_due = known
@@ -140,19 +143,20 @@ fn happen_again(known: &mut Problem, again: Problem, now: Time) {
     }
 }
 
-/// Adds a problem to the list. If that is full, the problem takes the place of one that was told already, or is only counted. There is
-/// always room for servers, which are few.
+/// Adds a problem to the list. If that is full, the problem takes the place of one that was told already, or is only counted. An urgent
+/// problem may also take the place of an untold one that is not, which is counted instead. There is always room for servers, which are few.
 fn insert(status: &mut NotificationStatus, problem: Problem) {
     let counts = |known: &Problem| OutageKind::of(known).is_none();
     if status.problems.iter().filter(|known| counts(known)).count() >= PROBLEMS_MAX && problem.kind != SERVER
     {
         let can_go = |known: &Problem| counts(known) && known.untold_since.is_none() && known.kind != SERVER;
         let told = status.problems.iter().position(can_go);
-        let Some(told) = told else {
-            status.omitted_problems = status.omitted_problems.saturating_add(1);
+        status.omitted_problems = status.omitted_problems.saturating_add(told.is_none().into());
+        let gives_way = |known: &Problem| counts(known) && Urgency::of(known) > Urgency::of(&problem);
+        let Some(place) = told.or_else(|| status.problems.iter().rposition(gives_way)) else {
             return;
         };
-        status.problems.remove(told);
+        status.problems.remove(place);
     }
     status.problems.push(problem);
 }

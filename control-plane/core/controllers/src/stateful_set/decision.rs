@@ -303,12 +303,17 @@ impl<'a> StatefulSetDecision<'a> {
     fn tell_failure(&mut self, pod: &Pod) {
         let (name, status) = (&pod.metadata().name, pod::status(pod));
         if status.phase == pod::phase::FAILED {
-            let reason = [&status.message, &status.reason]
+            // The message of an eviction has amounts. Without it, one Event counts all evictions of the replica.
+            let detail = Some(&status.message).filter(|_| status.reason != pod::EVICTED);
+            let reason = detail
                 .into_iter()
+                .chain([&status.reason])
                 .find(|text| !text.is_empty());
             let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
             let message = format!("Pod {name} has failed and is created again{reason}");
-            self.warn("RecreatingFailedPod", message);
+            let note =
+                crate::early_failure::failure_note(self.set.as_ref(), pod, "RecreatingFailedPod", message);
+            self.plan.notes.push(note);
         }
     }
 

@@ -2,9 +2,12 @@
 
 pub mod crontab;
 pub mod last_result;
+pub mod longest_runs;
 mod options;
+pub mod parameters;
 pub mod since;
 pub mod triggers;
+pub mod unstarted;
 
 use std::sync::LazyLock;
 
@@ -17,8 +20,8 @@ use chrono::{DateTime, Utc};
 
 pub use last_result::LAST_RESULT_ANNOTATION;
 pub use options::{
-    CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION, RUN_OPTIONS,
-    SCHEDULE_RULES_ANNOTATION, schedule,
+    CAUGHT_UP_MAX, CatchUp, EXPECTED_DURATION_ANNOTATION, Expectation, ON_OVERLAP_ANNOTATION, Options,
+    PING_ANNOTATION, RUN_OPTIONS, SCHEDULE_RULES_ANNOTATION, schedule,
 };
 pub use since::SINCE_ANNOTATION;
 
@@ -28,6 +31,8 @@ use crate::cron::{Schedule, TimeZones};
 use crate::field_error::{FieldError, FieldErrorKind};
 use crate::validation::check::Check;
 
+/// The entry format from which all servers measure runs, account for due times, and obey parameters and maintenance windows.
+pub const RUNS_FORMAT: u32 = 9;
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;
 /// How many successful Jobs are kept by default. Source: Kubernetes.
@@ -44,7 +49,9 @@ pub const QUEUED_ANNOTATION: &str = "bosun.dev/queued";
 /// Annotation, while stored times are in the future: from when the schedule disregards them. The CronJob controller writes it.
 pub const RESUMES_ANNOTATION: &str = "bosun.dev/schedule-resumes";
 /// The annotations that clients cannot set.
-const CONTROLLERS_ANNOTATIONS: [&str; 4] = [
+const CONTROLLERS_ANNOTATIONS: [&str; 6] = [
+    unstarted::UNSTARTED_ANNOTATION,
+    longest_runs::LONGEST_RUNS_ANNOTATION,
     SINCE_ANNOTATION,
     QUEUED_ANNOTATION,
     LAST_RESULT_ANNOTATION,
@@ -61,6 +68,7 @@ static NO_STATUS: LazyLock<CronJobStatus> = LazyLock::new(CronJobStatus::default
 
 impl Rules for CronJob {
     fn fill_defaults(&mut self) {
+        triggers::drop_unused_parameters(self);
         let spec = self.spec.get_or_insert_default();
         if spec.concurrency_policy.is_empty() {
             spec.concurrency_policy = "Allow".into();
@@ -192,6 +200,13 @@ pub fn spec(cron_job: &CronJob) -> &CronJobSpec {
 /// The status; an empty one when there is none.
 pub fn status(cron_job: &CronJob) -> &CronJobStatus {
     cron_job.status.as_ref().unwrap_or(&NO_STATUS)
+}
+
+/// The due times in [`QUEUED_ANNOTATION`].
+pub fn queued(cron_job: &CronJob) -> impl Iterator<Item = Time> {
+    let text = cron_job.metadata().annotations.get(QUEUED_ANNOTATION);
+    let times = text.into_iter().flat_map(|text| text.split(' '));
+    times.filter_map(|time| time.parse().ok())
 }
 
 /// The metadata of the Job template.

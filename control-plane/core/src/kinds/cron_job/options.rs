@@ -22,6 +22,8 @@ pub const ON_OVERLAP_ANNOTATION: &str = "bosun.dev/on-overlap";
 pub const SCHEDULE_RULES_ANNOTATION: &str = "bosun.dev/schedule-rules";
 /// Annotation: where a watchdog wants to hear of each run: an address, or the name of a Secret whose key `url` has it.
 pub const PING_ANNOTATION: &str = "bosun.dev/ping";
+/// Annotation: how long a run may take before it is a problem, such as `2h`, or `off`.
+pub const EXPECTED_DURATION_ANNOTATION: &str = "bosun.dev/expected-duration";
 /// The annotations of a step that hold for the whole run of its pipeline.
 pub const RUN_OPTIONS: [&str; 4] = [
     CATCH_UP_ANNOTATION,
@@ -47,6 +49,37 @@ pub enum CatchUp {
     All,
     /// None: late starts are skipped.
     None,
+}
+
+/// How long a run may take before it is a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expectation {
+    /// The earlier runs decide.
+    Learned,
+    /// This long.
+    Seconds(i64),
+    /// Any time.
+    Off,
+}
+
+impl Expectation {
+    /// That of a stored CronJob. An unreadable value has no effect.
+    pub fn of(cron_job: &CronJob) -> Self {
+        let text = cron_job.metadata().annotations.get(EXPECTED_DURATION_ANNOTATION);
+        text.and_then(|text| Self::parse(text).ok())
+            .unwrap_or(Self::Learned)
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        match cron::duration(text).map(|span| span.num_seconds()) {
+            _ if text == "off" => Ok(Self::Off),
+            Ok(seconds @ 1..) => Ok(Self::Seconds(seconds)),
+            Ok(_) | Err(_) => Err(format!(
+                "{} is neither a time like 90s or 2h, nor off",
+                names::quoted(text)
+            )),
+        }
+    }
 }
 
 /// All options of a CronJob.
@@ -86,12 +119,14 @@ impl Options {
 
 /// The schedule of a CronJob, by the rules that it asks for.
 pub fn schedule(cron_job: &CronJob) -> Result<Schedule, ScheduleError> {
+    parse_schedule(cron_job, &spec(cron_job).schedule)
+}
+
+/// The present or an earlier schedule of a CronJob.
+pub(super) fn parse_schedule(cron_job: &CronJob, schedule: &str) -> Result<Schedule, ScheduleError> {
     let text = cron_job.metadata().annotations.get(SCHEDULE_RULES_ANNOTATION);
     let rules = text.and_then(|text| schedule_rules(text).ok());
-    Schedule::parse_by(
-        &spec(cron_job).schedule,
-        rules.unwrap_or(ScheduleRules::Kubernetes),
-    )
+    Schedule::parse_by(schedule, rules.unwrap_or(ScheduleRules::Kubernetes))
 }
 
 fn schedule_rules(text: &str) -> Result<ScheduleRules, String> {
@@ -125,6 +160,12 @@ pub(super) fn check(check: &mut Check, cron_job: &CronJob) {
         step::deadline_seconds(text).err()
     });
     one(triggers::TRIGGER_ANNOTATION, |text| triggers::parse(text).err());
+    one(triggers::PARAMETERS_ANNOTATION, |text| {
+        triggers::parse_parameters(text).err()
+    });
+    one(EXPECTED_DURATION_ANNOTATION, |text| {
+        Expectation::parse(text).err()
+    });
 }
 
 /// Warnings about annotations that have no effect with the CronJob's spec.

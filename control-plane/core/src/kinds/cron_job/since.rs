@@ -7,9 +7,10 @@
 
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, CronJobSpec};
+use bosun_proto::scalars::Time;
 use chrono::{DateTime, FixedOffset, SecondsFormat, Utc};
 
-use crate::cron::{Schedule, Zone, resume_after};
+use crate::cron::{Schedule, TimeZones, Zone, resume_after};
 
 /// Up to which time the due times of which schedule were handled. The CronJob controller writes it.
 pub const SINCE_ANNOTATION: &str = "bosun.dev/schedule-since";
@@ -19,6 +20,17 @@ pub fn recorded(cron_job: &CronJob) -> Option<(&str, bool)> {
     let text = cron_job.metadata().annotations.get(SINCE_ANNOTATION)?;
     let (time, schedule) = text.split_once(' ')?;
     Some((time, schedule == in_force(super::spec(cron_job))))
+}
+
+/// The recorded schedule and zone, and the instant up to which their due times were handled.
+pub fn handled(cron_job: &CronJob, time_zones: &TimeZones) -> Option<(Schedule, Zone, Time)> {
+    let text = cron_job.metadata().annotations.get(SINCE_ANNOTATION)?;
+    let (time, rest) = text.split_once(' ')?;
+    let (zone, schedule) = rest.split_once(' ')?;
+    let zone = time_zones.find(Some(zone).filter(|zone| *zone != "UTC")).ok()?;
+    let schedule = super::options::parse_schedule(cron_job, schedule).ok()?;
+    let start = search_start(time, &schedule, &zone)?;
+    Some((schedule, zone, start.into()))
 }
 
 /// Records a time for the current schedule.

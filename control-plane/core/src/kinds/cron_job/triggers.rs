@@ -6,11 +6,16 @@ use std::fmt;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::scalars::Time;
+use serde::{Deserialize, Serialize};
 
+use super::parameters::Parameters;
 use crate::validation::names;
 
 /// The runs that have yet to start, separated by spaces: `TIME` or `TIME/SUFFIX`.
 pub const TRIGGER_ANNOTATION: &str = "bosun.dev/trigger";
+/// The parameters of waiting runs, as a JSON list of `{"runs": ENTRIES, "env": {NAME: VALUE}}`. They are not in [`TRIGGER_ANNOTATION`],
+/// because clients of 0.5.0 would drop the entries that they cannot read.
+pub const PARAMETERS_ANNOTATION: &str = "bosun.dev/trigger-parameters";
 /// How many runs may wait: more than a year of nights.
 pub const TRIGGERS_MAX: usize = 400;
 /// The room that the longest name of a CronJob leaves in the names of its Jobs.
@@ -23,6 +28,23 @@ pub struct Trigger {
     pub due: Time,
     /// The end of the Jobs' names, for an additional run. Without it, the run is the schedule's own run of that due time.
     pub suffix: Option<String>,
+    /// The values for variables of the template.
+    pub parameters: Parameters,
+}
+
+/// Runs with the same parameters, such as those of a backfill.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ParameterGroup {
+    /// As in [`TRIGGER_ANNOTATION`].
+    runs: String,
+    env: Parameters,
+}
+
+impl Trigger {
+    /// Whether both ask for the same Jobs, whatever their parameters.
+    pub fn is_same_run(&self, other: &Self) -> bool {
+        (self.due, &self.suffix) == (other.due, &other.suffix)
+    }
 }
 
 impl fmt::Display for Trigger {
@@ -36,19 +58,87 @@ impl fmt::Display for Trigger {
 
 /// The triggers of a CronJob, in the order in which they start. An unreadable annotation has none.
 pub fn of(cron_job: &CronJob) -> Vec<Trigger> {
-    let text = cron_job.metadata().annotations.get(TRIGGER_ANNOTATION);
-    text.and_then(|text| parse(text).ok()).unwrap_or_default()
+    let annotations = &cron_job.metadata().annotations;
+    let text = annotations.get(TRIGGER_ANNOTATION);
+    let mut triggers = text.and_then(|text| parse(text).ok()).unwrap_or_default();
+    let groups = annotations
+        .get(PARAMETERS_ANNOTATION)
+        .and_then(|text| parse_parameters(text).ok());
+    for group in groups.unwrap_or_default() {
+        let runs = parse(&group.runs).unwrap_or_default();
+        for trigger in &mut triggers {
+            if runs.iter().any(|run| run.is_same_run(trigger)) {
+                trigger.parameters.clone_from(&group.env);
+            }
+        }
+    }
+    triggers
 }
 
 /// Replaces the triggers of a CronJob.
 pub fn store(cron_job: &mut CronJob, triggers: &[Trigger]) {
-    let entries: Vec<String> = triggers.iter().map(ToString::to_string).collect();
-    let annotations = &mut cron_job.metadata_mut().annotations;
-    if entries.is_empty() {
-        annotations.remove(TRIGGER_ANNOTATION);
-    } else {
-        annotations.insert(TRIGGER_ANNOTATION.to_owned(), entries.join(" "));
+    for (name, value) in annotations(triggers) {
+        set(cron_job, name, value);
     }
+}
+
+/// The values of both annotations for these triggers. `None` removes an annotation.
+pub fn annotations(triggers: &[Trigger]) -> [(&'static str, Option<String>); 2] {
+    let entries = |triggers: &[Trigger]| {
+        triggers
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let groups: Vec<ParameterGroup> = triggers
+        .chunk_by(|one, next| one.parameters == next.parameters)
+        .filter(|runs| !runs[0].parameters.is_empty())
+        .map(|runs| ParameterGroup {
+            runs: entries(runs),
+            env: runs[0].parameters.clone(),
+        })
+        .collect();
+    let text = || serde_json::to_string(&groups).expect("they are texts");
+    [
+        (
+            TRIGGER_ANNOTATION,
+            (!triggers.is_empty()).then(|| entries(triggers)),
+        ),
+        (PARAMETERS_ANNOTATION, (!groups.is_empty()).then(text)),
+    ]
+}
+
+/// Removes the parameters of runs that a person has dropped, so that a later trigger of the same due time does not get them.
+pub(super) fn drop_unused_parameters(cron_job: &mut CronJob) {
+    let text = cron_job.metadata().annotations.get(PARAMETERS_ANNOTATION);
+    if text.is_some_and(|text| parse_parameters(text).is_ok()) {
+        let [_, (name, value)] = annotations(&of(cron_job));
+        set(cron_job, name, value);
+    }
+}
+
+fn set(cron_job: &mut CronJob, name: &str, value: Option<String>) {
+    let annotations = &mut cron_job.metadata_mut().annotations;
+    match value {
+        Some(value) => annotations.insert(name.to_owned(), value),
+        None => annotations.remove(name),
+    };
+}
+
+pub(super) fn parse_parameters(text: &str) -> Result<Vec<ParameterGroup>, String> {
+    let groups: Vec<ParameterGroup> = serde_json::from_str(text)
+        .map_err(|error| format!("{error}; `bosun trigger -e` writes this annotation"))?;
+    let count: usize = groups
+        .iter()
+        .map(|group| parse(&group.runs).map(|runs| runs.len()))
+        .sum::<Result<_, _>>()?;
+    if count > TRIGGERS_MAX {
+        return Err(format!(
+            "it names {count} runs: {TRIGGERS_MAX} at most; trigger the others later"
+        ));
+    }
+    Ok(groups)
 }
 
 pub(super) fn parse(text: &str) -> Result<Vec<Trigger>, String> {
@@ -80,8 +170,9 @@ fn parse_entry(entry: &str) -> Option<Trigger> {
                 .bytes()
                 .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
     };
-    suffix
-        .as_deref()
-        .is_none_or(fits)
-        .then_some(Trigger { due, suffix })
+    suffix.as_deref().is_none_or(fits).then_some(Trigger {
+        due,
+        suffix,
+        parameters: Parameters::new(),
+    })
 }

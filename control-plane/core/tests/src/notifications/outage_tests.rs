@@ -11,6 +11,8 @@ use super::*;
 
 #[path = "lost_work_tests.rs"]
 mod lost_work;
+#[path = "urgency_tests.rs"]
+mod urgency;
 
 const MAIN: &str = "containers: [{name: main, image: i}]";
 const PINNED: &str = "nodeSelector: {kubernetes.io/hostname: n2}, containers: [{name: main, image: i}]";

@@ -78,7 +78,7 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
             "Create" | "Update" | "UpdateStatus" | "Finalize" | "Patch" | "ServerSideApply" | "Delete"
             | "Evict" | "Bind",
         )
-        | (jobs_server::SERVICE_NAME, "Start" | "Cancel") => Some(LeaderCall::Write),
+        | (jobs_server::SERVICE_NAME, "Start" | "Cancel" | "Trigger") => Some(LeaderCall::Write),
         (cluster_server::SERVICE_NAME, "JoinServer" | "RotateDataKey") => Some(LeaderCall::Change),
         // Sessions with agents are in the leader's memory, and logs are requested through them.
         (objects_server::SERVICE_NAME | container_runs_server::SERVICE_NAME, "Logs")

@@ -78,6 +78,7 @@ pub(super) async fn result(
         failed: record.failed,
         pod: record.pod,
         exit_code: record.exit_code,
+        cause: record.cause,
     }))
 }
 

@@ -11,6 +11,7 @@ mod lookup;
 mod new_job;
 mod pod_output;
 mod service;
+mod trigger;
 mod waiting_pods;
 
 pub(crate) use service::JobsService;

@@ -101,12 +101,7 @@ pub(super) fn namespace_of<'a>(requested: &'a str, job: &'a Job) -> Result<&'a s
 /// Gives a Job the name that it has for this key, and the digest of its work. Without a key, the id of the request stands in for it:
 /// a server repeats a request if the leader dies.
 pub(super) fn identify(job: &mut Job, work: &Work, key: &str, request_id: &[u8]) -> Result<(), Refusal> {
-    if key.len() > KEY_BYTES_MAX {
-        return Err(Refusal::BadField(
-            "key",
-            format!("has more than {KEY_BYTES_MAX} bytes; use a digest of it"),
-        ));
-    }
+    let identity = key_or_id(key, request_id)?;
     let encoded = work.to_bytes();
     let metadata = job.metadata_mut();
     metadata
@@ -119,15 +114,31 @@ pub(super) fn identify(job: &mut Job, work: &Work, key: &str, request_id: &[u8])
         .into_iter()
         .find(|name| !name.is_empty());
     let name = given.map_or("run", String::as_str);
-    let key = if key.is_empty() {
-        request_id
-    } else {
-        key.as_bytes()
-    };
     let prefix = name[..name.floor_char_boundary(PREFIX_MAX)].trim_end_matches(['-', '.']);
-    metadata.name = format!("{prefix}-{}", digest(&[name.as_bytes(), b"/", key].concat()));
+    metadata.name = format!("{prefix}-{}", digest(&[name.as_bytes(), b"/", identity].concat()));
     metadata.generate_name.clear();
     Ok(())
+}
+
+/// The end of the Jobs' names in the triggered run of this key. The letter tells it from the minute of a due time.
+pub(super) fn run_suffix(key: &str, request_id: &[u8]) -> Result<String, Refusal> {
+    let digest = sha256(key_or_id(key, request_id)?);
+    let digits = digest
+        .iter()
+        .take(9)
+        .filter_map(|byte| char::from_digit(u32::from(*byte) % 32, 32));
+    Ok(std::iter::once('t').chain(digits).collect())
+}
+
+fn key_or_id<'a>(key: &'a str, request_id: &'a [u8]) -> Result<&'a [u8], Refusal> {
+    match key.len() {
+        0 => Ok(request_id),
+        1..=KEY_BYTES_MAX => Ok(key.as_bytes()),
+        _ => Err(Refusal::BadField(
+            "key",
+            format!("has more than {KEY_BYTES_MAX} bytes; use a digest of it"),
+        )),
+    }
 }
 
 fn digest(bytes: &[u8]) -> String {

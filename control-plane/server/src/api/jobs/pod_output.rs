@@ -154,11 +154,18 @@ impl ContainerOutput<'_> {
                 ..RunPosition::default()
             };
             if let Some(end) = end {
+                let pod = self.of_pod.now().pod;
+                // A program that is stopped may exit with 0. An init container that has succeeded before keeps its reason.
+                let stopped = pod::interruption(&pod).filter(|_| {
+                    !self.has_initialized(&pod) && ["Completed", "Error"].contains(&&*end.reason)
+                });
+                let (reason, message) =
+                    stopped.map_or((end.reason, end.message), |cause| (cause.reason, cause.message));
                 let exit = ContainerExit {
                     source,
                     exit_code: end.exit_code,
-                    reason: end.reason,
-                    message: end.message,
+                    reason,
+                    message,
                 };
                 self.send(Event::Exit(exit)).await;
             }

@@ -10,7 +10,7 @@ use bosun_proto::api::jobs_server::Jobs;
 use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{
     CancelJobRequest, CancelJobResponse, FollowJobRequest, JobEvent, JobResult, RunJobRequest,
-    StartJobResponse, WaitForJobRequest,
+    StartJobResponse, TriggerRequest, TriggerResponse, WaitForJobRequest,
 };
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::meta_v1::{DeleteOptions, Preconditions};
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
 use super::new_job::{self, WORK_ANNOTATION};
-use super::{follower, lookup};
+use super::{follower, lookup, trigger};
 use crate::api::object_operations::WriteOptions;
 use crate::api::operations::{Api, Operations};
 use crate::caller::Requester;
@@ -161,6 +161,21 @@ impl Jobs for JobsService {
                 .delete(NO_REQUEST, &DeleteRequest { key, options })
                 .await?;
             Ok(CancelJobResponse { had_ended: false })
+        })
+        .await
+    }
+
+    async fn trigger(&self, request: Request<TriggerRequest>) -> Result<Response<TriggerResponse>, Status> {
+        let (requester, metadata, request) = Requester::of_call(request)?;
+        respond(async {
+            let id = requester.request_id(metadata.as_ref())?;
+            let key = key_of(Kind::CronJob, &request.namespace, &request.cron_job);
+            let wanted = AccessRequest::on_object("patch", &key);
+            let operations = self.0.authorize(requester, &wanted).await?;
+            if key.name.is_empty() {
+                return Err(Refusal::BadField("cron_job", "required".into()));
+            }
+            trigger::trigger(&operations, &key, request, id).await
         })
         .await
     }

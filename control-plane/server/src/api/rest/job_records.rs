@@ -5,10 +5,10 @@ use axum::response::Response;
 use bosun_core::access::rbac::AccessTarget;
 use bosun_core::job_records::{self, COLUMNS, GROUP, KIND, RESOURCE, VERSION};
 use bosun_core::refusal::Refusal;
-use bosun_proto::Kind;
 use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::selector::FieldSelector;
+use bosun_proto::{Kind, Time};
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -66,6 +66,10 @@ impl Rest {
         let request = FindJobRecordsRequest {
             namespace: path.namespace.to_owned(),
             limit: query.number("limit")?.unwrap_or(0),
+            limit_per_cron_job: query.number("limitPerCronJob")?.unwrap_or(0),
+            since: time(query, "since")?,
+            until: time(query, "until")?,
+            with_due_times: query.flag("dueTimes"),
             ..selected(query.text("fieldSelector"))?
         };
         let records = self.operations.job_records(request).await?.records;
@@ -100,6 +104,12 @@ impl Rest {
             "rows": records.iter().map(row).collect::<Vec<_>>(),
         })
     }
+}
+
+fn time(query: &Query, name: &str) -> Result<Option<Time>, Refusal> {
+    let wrong = |_| Refusal::BadRequest(format!("{name} must be a time like 2026-01-31T03:00:00Z"));
+    let text = Some(query.text(name)).filter(|text| !text.is_empty());
+    text.map(|text| text.parse().map_err(wrong)).transpose()
 }
 
 /// The request for the records that a field selector selects.

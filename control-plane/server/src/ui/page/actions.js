@@ -1,15 +1,17 @@
 // The buttons that change something. What cannot be undone asks first.
 
-import {operate, patch, post, remove} from './api.js';
+import {get, operate, patch, post, remove} from './api.js';
 import {h, render} from './dom.js';
 import {count, now} from './format.js';
 import {live} from './live.js';
 import {apiPath, KINDS, pageOf} from './parts.js';
-import {lastRetry, retryOf, runNow} from './retry.js';
+import {lastRetry, retryOf} from './retry.js';
 import {goingBack} from './revisions.js';
 import {may} from './rights.js';
 import {jobState, jobTimes} from './state.js';
-import {stepsOf, triggered} from './steps.js';
+import {stepsOf, triggered, variablesOf} from './steps.js';
+
+const OUT_OF_SERVICE = 'node.kubernetes.io/out-of-service';
 
 /** A button that is there only if the person may do this. Dots at the end say that it asks first. */
 const button = (isAllowed, text, act, props) =>
@@ -61,6 +63,7 @@ export function buttonsFor(kind, object, context = {}) {
            mayPatch, 'Cordon', change('cordon', 'takes no new pods. Those that run there stay', {unschedulable: true})
          ),
        context.drainButton,
+       declareOffButton(object),
   ],
   }[kind]();
   return h(
@@ -93,14 +96,52 @@ export function runButton(cronJob) {
   const {namespace, name} = cronJob.metadata;
   const cronJobs = live(apiPath('cronjob', {namespace}));
   if (!cronJobs.isLoaded && !cronJobs.error) return false;
-  if (stepsOf(name, cronJobs.items).length > 1) {
-    const trigger = () => patch(apiPath('cronjob', cronJob.metadata), triggered(cronJob, now()));
-    return button(
-      may('patch', 'cronjob', namespace), 'Run all steps', () => attempt('A run is triggered', trigger, 'start')
-    );
+  const steps = stepsOf(name, cronJobs.items).map((step) => step.name);
+  const variables = variablesOf(cronJobs.items.filter(({metadata}) => steps.includes(metadata.name)));
+  const text = steps.length > 1 ? 'Run all steps' : 'Run now';
+  const run = (env) => attempt(`A run of ${name} is triggered`, () => trigger(cronJob.metadata, env), 'start');
+  const mayRun = may('patch', 'cronjob', namespace);
+  if (!variables.size) return button(mayRun, text, () => run({}));
+  return button(mayRun, `${text}…`, () => askForVariables(name, variables, run));
+}
+
+/** How often a trigger is sent, because the controller changes the CronJob, too. */
+const TRIGGER_ATTEMPTS_MAX = 20;
+
+async function trigger(metadata, env) {
+  const path = apiPath('cronjob', metadata);
+  for (let attempts = 1;; attempts += 1) {
+    try {
+      return await patch(path, triggered(await get(path), now(), env));
+    } catch (error) {
+      if (error.code !== 409 || attempts === TRIGGER_ATTEMPTS_MAX) throw error;
+    }
   }
+}
+
+/** Only the values that somebody changes become parameters. The others keep their meaning, such as `$(NAME)`. */
+function askForVariables(name, variables, run) {
+  const field = ([variable, value]) => h('label', {class: 'field'}, variable, h('input', {name: variable, value}));
+  ask(`Run ${name}`, [...variables].map(field), 'Run', (form) => {
+    // A field of one line drops the line breaks of its value.
+    const isChanged = ([variable, value]) => value !== variables.get(variable).replace(/[\r\n]/g, '');
+    run(Object.fromEntries([...form].filter(isChanged)));
+  });
+}
+
+/** For a node that is silent. */
+function declareOffButton({metadata, spec = {}, status}) {
+  const {taints = []} = spec;
+  const isSilent = status?.conditions?.some((found) => found.type === 'Ready' && found.status !== 'True');
+  const taint = {key: OUT_OF_SERVICE, value: 'declared-off', effect: 'NoSchedule'};
+  // With the version, the patch fails if the node has come back meanwhile.
+  const body = {metadata: {resourceVersion: metadata.resourceVersion}, spec: {taints: [...taints, taint]}};
+  const declare = () => attempt(`${metadata.name} is declared off`, () => patch(apiPath('node', metadata), body), 'declare it off');
+  const text = 'All its pods are replaced. Make sure first that the machine is off: otherwise they may run twice.';
   return button(
-    may('create', 'job', namespace), 'Run now', () => create(runNow(cronJob, now()), `${name} has started`)
+    isSilent && !taints.some(({key}) => key === OUT_OF_SERVICE) && may('patch', 'node'),
+    'Declare off…',
+    () => ask(`Is ${metadata.name} off?`, text, 'Declare off', declare)
   );
 }
 
@@ -170,7 +211,7 @@ function askForSize(kind, {metadata, spec}) {
 
 /** Asks before something is done. Escape closes the dialog, and the browser gives the focus back. */
 export function ask(title, text, yes, act) {
-  const isDestructive = yes === 'Delete' || yes === 'Drain';
+  const isDestructive = ['Delete', 'Drain', 'Declare off'].includes(yes);
   const dialog = document.body.appendChild(document.createElement('dialog'));
   const submit = (event) => {
     event.preventDefault();

@@ -6,6 +6,13 @@ const SESSION = 'bosun-session';
 /** How long a server may send no byte of its answer, in milliseconds. An election takes less. */
 const ANSWER_TIMEOUT = 15_000;
 
+let warn = () => {};
+
+/** Calls `listener` with each warning of the server about a change. */
+export function onWarning(listener) {
+  warn = listener;
+}
+
 /** What the server has refused, or why it could not be asked. */
 export class ApiError extends Error {
   constructor(message, code = 0, reason = '') {
@@ -82,6 +89,9 @@ async function answer(path, options) {
     );
   }
   if (response.headers.has('date')) learnTime(response.headers.get('date'));
+  if (options.method && options.method !== 'GET')
+    for (const [, text] of response.headers.get('warning')?.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g) ?? [])
+      warn(text.replace(/\\(.)/g, '$1'));
   if (response.ok) return response;
   const text = await response.text().catch(() => '');
   let status = {};

@@ -1,6 +1,7 @@
 // CronJobs: when they run, and how their runs went.
 
 import {buttonsFor, retryButton} from './actions.js';
+import {charts, marks} from './charts.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
 import {until} from './format.js';
@@ -25,13 +26,14 @@ import {
 } from './parts.js';
 import {pipelineOf} from './pipeline.js';
 import {outputOfProblem, problemOf} from './problems.js';
-import {allRuns} from './runs.js';
+import {requested} from './resources.js';
+import {allRuns, recordsOf} from './runs.js';
 import {cronJobState, jobFailure, jobState, jobTimes, ownedBy, schedule} from './state.js';
 import {pipelineName} from './steps.js';
 import {rangeChoice, runsOf} from './timeline.js';
 
 /** How many runs are listed. */
-const RUNS_SHOWN = 100;
+const RUNS_SHOWN = 30;
 
 const choice = rangeChoice('week');
 
@@ -67,6 +69,7 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
   // The graph of a pipeline shows the failures of its steps.
   const hasFailed = last && jobState(last).level === 'bad' && !(pipeline && !last.record && pipelineName(last));
   const output = outputOfProblem(problemOf(cronJob));
+  const records = recordsOf(namespace, name);
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('cronjob', cronJob)),
     h('p',
@@ -74,6 +77,7 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
       pipeline && 'This step:',
       sign(state),
       state.level === 'warn' && ` ${state.detail}`,
+      marks(records),
       hasFailed &&
         [
           state.level !== 'bad' && ' Last run:',
@@ -96,6 +100,7 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
       ],
     ]),
     section('Timeline', choice.buttons(), runsOf(cronJob, found, since, choice.range())),
+    charts(records, requested([{spec: spec.jobTemplate.spec.template.spec, status: {}}], 'memory')),
     containersOf(spec.jobTemplate.spec.template),
     section(
       'Runs',

@@ -1,9 +1,10 @@
 // Jobs: their progress, and each attempt with its output.
 
 import {buttonsFor} from './actions.js';
+import {exactSpan, memoryOf} from './charts.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
-import {count, time} from './format.js';
+import {count, span, time} from './format.js';
 import {live, redraw} from './live.js';
 import {logView} from './log.js';
 import {containersOf} from './manifest.js';
@@ -20,7 +21,7 @@ import {RUN} from './steps.js';
 
 const INDEX = 'batch.kubernetes.io/job-completion-index';
 /** Attempts that are listed. Those that need attention come first if there are more. */
-const ATTEMPTS_SHOWN = 200;
+const ATTEMPTS_SHOWN = 20;
 /** More squares than this tell nobody anything. */
 const SQUARES_MAX = 1000;
 
@@ -63,6 +64,8 @@ export function jobsPage() {
 
 /** The pod whose output is shown, by the uid of the Job. It stays when other pods come. */
 const chosen = new Map();
+/** How many attempts somebody wants to see, by the uid of the Job. */
+const listed = new Map();
 
 export const jobPage = (namespace, name) => one(
   'job',
@@ -94,15 +97,13 @@ export const jobPage = (namespace, name) => one(
         ['Started', when(start)],
         ['Ended', when(end)],
         ['Time', jobDuration(job)],
+        ...measurements(end !== undefined && recordOf(namespace, name).value?.items[0], job),
       ]),
       by && job.metadata.labels?.[RUN] && pipelineOf(namespace, by.name, job.metadata.labels[RUN]),
       progress(job, own),
       section(
         'Attempts',
-        own.length > 0 &&
-          h('small',
-            {},
-            own.length > ATTEMPTS_SHOWN ? `${ATTEMPTS_SHOWN} of ${own.length} pods` : count(own.length, 'pod')),
+        own.length > 0 && h('small', {}, count(own.length, 'pod')),
         own.length ? attempts(job, own, shown) : note(pods.isLoaded ? 'There is no pod.' : 'Loading…')
       ),
       state.level !== 'bad' && output,
@@ -137,7 +138,22 @@ function pastJob(job) {
       ['Ended', when(end)],
       ['Time', jobDuration(job)],
       ['Node', record.node],
+      ...measurements(record, job),
     ]),
+  ];
+}
+
+/** The facts that only the record of a Job has. An earlier Job may have had the same name. */
+function measurements(record, {metadata}) {
+  if (record?.metadata?.uid !== metadata.uid) return [];
+  const {usage, waitSeconds, attempts, parameters = {}} = record;
+  return [
+    ['Waited', waitSeconds !== undefined && span(waitSeconds * 1000)],
+    ['Ran', usage && exactSpan(usage.durationMillis ?? 0)],
+    ['Attempts', attempts],
+    ['CPU time', usage?.peakMemoryBytes && exactSpan(usage.cpuMillis ?? 0)],
+    ['Peak memory', memoryOf(record)],
+    ['Parameters', Object.entries(parameters).map((entry) => entry.join('=')).join(', ')],
   ];
 }
 
@@ -158,7 +174,14 @@ function attempts(job, pods, shown) {
     redraw();
     document.querySelector('.log')?.parentElement.scrollIntoView({block: 'nearest'});
   };
-  return table(
+  const limit = listed.get(job.metadata.uid) ?? ATTEMPTS_SHOWN;
+  const showMore = () => {
+    listed.set(job.metadata.uid, limit + 10 * ATTEMPTS_SHOWN);
+    redraw();
+  };
+  const more = pods.length > limit &&
+    h('button', {type: 'button', onclick: showMore}, `Show more: there are ${pods.length - limit} others`);
+  const rows = table(
     [
       isIndexed && {title: 'Index', class: 'number', cell: index},
       {title: 'Attempt', class: 'number', cell: attempt},
@@ -175,8 +198,9 @@ function attempts(job, pods, shown) {
           h('button', {type: 'button', 'aria-pressed': String(pod === shown), onclick: show(pod)}, 'Output')
       },
     ].filter(Boolean),
-    pods.length > ATTEMPTS_SHOWN ? [...pods].sort((a, b) => rank(a) - rank(b)).slice(0, ATTEMPTS_SHOWN) : pods
+    pods.length > ATTEMPTS_SHOWN ? [...pods].sort((a, b) => rank(a) - rank(b)).slice(0, limit) : pods
   );
+  return [rows, more];
 }
 
 const rank = (pod) => ['bad', 'warn', 'busy'].indexOf(podState(pod).level) + 1 || 4;

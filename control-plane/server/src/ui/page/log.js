@@ -41,11 +41,11 @@ const isRefusal = (error) => error instanceof ApiError && error.code >= 400 && e
 const outputs = new Map();
 
 /** The last lines of the container that has failed. Mostly they say why. */
-export function lastOutput(source) {
+export function lastOutput(source, linesShown = LAST_LINES) {
   const key = JSON.stringify(source);
   const mount = (element) => {
     if (!outputs.has(key)) outputs.set(key, lastLines(source, LAST_LINES));
-    outputs.get(key).then((lines) => (element.textContent = lines.join('\n')), (error) => {
+    outputs.get(key).then((lines) => (element.textContent = lines.slice(-linesShown).join('\n')), (error) => {
       outputs.delete(key);
       if (!isRefusal(error)) setTimeout(() => element.isConnected && mount(element), RETRY_PAUSE);
     });

@@ -1,17 +1,19 @@
 // Starts the page: lets the person in, chooses what to show by the address, and draws it when something has changed.
 
-import {forgetSession, hasSession, post, signIn, signOut} from './api.js';
+import {tell} from './actions.js';
+import {forgetSession, hasSession, onWarning, post, signIn, signOut} from './api.js';
 import {claimPage, claimsPage} from './claims.js';
 import {cronJobPage, cronJobsPage} from './cronjob.js';
 import {customKinds, customKindsPage, customPage} from './custom.js';
 import {deploymentPage, deploymentsPage} from './deployments.js';
 import {h, render} from './dom.js';
+import {time} from './format.js';
 import {jobPage, jobsPage} from './jobs.js';
 import {onChange, polled, releaseUnused, retryNow, trouble} from './live.js';
 import {namespaces, selectedNamespace, selectNamespace} from './namespace.js';
 import {nodePage, nodesPage} from './nodes.js';
 import {overview} from './overview.js';
-import {allowedNamespace, KINDS, note} from './parts.js';
+import {allowedNamespace, KINDS, note, when} from './parts.js';
 import {podPage, podsPage} from './pods.js';
 import {learnProblems, PROBLEMS_INTERVAL, problemsPath} from './problems.js';
 import {queuePage} from './queue.js';
@@ -63,7 +65,7 @@ function draw() {
   learnProblems(value?.items ?? []);
   // A member of a team may not see all namespaces.
   if (!selectedNamespace() && error && allowedNamespace(error)) selectNamespace(allowedNamespace(error));
-  render(top, header(path));
+  render(top, header(path), value?.maintenanceWindows?.map(banner));
   // With a key, so that nothing of another page stays.
   render(
     content,
@@ -131,6 +133,15 @@ function header(current) {
         h('button', {type: 'button', onclick: retryNow}, 'Try now')),
   ];
 }
+
+/** Says on every page who has paused CronJobs, and why. */
+const banner = ({namespace, until, by, reason}) =>
+  h('p',
+    {class: 'paused', role: 'status'},
+    namespace ? `The CronJobs in ${namespace}` : 'All CronJobs',
+    ' are paused until ',
+    when(time(until)),
+    ` by ${by}: ${reason}`);
 
 /** Whether the person's roles allow the list on a page. The queue is a summary of pods. */
 function maySee(path) {
@@ -218,6 +229,7 @@ async function start() {
 }
 
 onChange(drawSoon);
+onWarning((text) => tell({level: 'warn', text: `Warning: ${text}`}));
 // `bosun ui -n NAME` selects a namespace. The name leaves the address, so that a reload keeps a later choice.
 const named = new URLSearchParams(location.search).get('namespace');
 if (named !== null) {

@@ -9,13 +9,14 @@ import {ago, count, time} from './format.js';
 import {live, polled} from './live.js';
 import {lastOutput} from './log.js';
 import {selectedNamespace} from './namespace.js';
+import {night} from './night.js';
 import {nodesTable} from './nodes.js';
 import {apiPath, KINDS, linkTo, note, pageOf, refusal, rowsOf, section, sign, when} from './parts.js';
 import {PROBLEMS_INTERVAL, problemsPath} from './problems.js';
 import {replicaSetsTable} from './replicasets.js';
 import {isRevision} from './revisions.js';
 import {may} from './rights.js';
-import {allRuns} from './runs.js';
+import {allRuns, failedRecords, recentRecords} from './runs.js';
 import {setsTable} from './sets.js';
 import {nodeState} from './state.js';
 import {pipelineName} from './steps.js';
@@ -64,13 +65,14 @@ export function overview() {
     found.length > 0 &&
       h('ul', {class: 'attention'}, shown.map((entry, index) => attentionEntry(entry, index, items.jobs))),
     total > shown.length && note(`${total - shown.length} more are not shown.`),
+    night(failedRecords(namespace), !namespace),
     lists.cronJobs.error?.code !== 403 && section(
       'CronJobs',
       choice.buttons(),
       rowsOf(
         lists.cronJobs,
         'There are no CronJobs here. Apply one with: bosun apply -f FILE',
-        (cronJobs) => timeline(cronJobs, runs, choice.range(), !namespace)
+        (cronJobs) => timeline(cronJobs, runs, choice.range(), !namespace, recentRecords(namespace))
       )
     ),
     h('div',

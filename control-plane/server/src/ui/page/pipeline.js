@@ -4,6 +4,7 @@
 import {retryButton} from './actions.js';
 import {h} from './dom.js';
 import {count} from './format.js';
+import {grid} from './grid.js';
 import {live, redraw} from './live.js';
 import {lastOutput} from './log.js';
 import {apiPath, linkTo, note, pageOf, section, sign, table, when} from './parts.js';
@@ -54,6 +55,7 @@ export function pipelineOf(namespace, name, only) {
     graph(steps, (step) => box(namespace, step, run)),
     waiting > 0 && note(`${count(waiting, 'triggered run')} still to start.`),
     suspended && note('The schedule is suspended by the step ', linkTo('cronjob', suspended.metadata), '.'),
+    !only && grid(namespace, steps, jobs),
     !only && runs.length > 1 && runsTable(runs, run, key)
   );
 }

@@ -1,5 +1,4 @@
-// New Jobs from a CronJob or from a Job that has failed, as `bosun create job --from` and `bosun retry` make them.
-// Pure.
+// A new Job from one that has failed, as `bosun retry` makes it. Pure.
 
 /** The annotation of a retry: the uid of the Job that it retries. */
 export const RETRY_OF = 'bosun.dev/retry-of';
@@ -21,24 +20,6 @@ const NAME_MAX = 57;
 
 const without = (fields, names) =>
   Object.fromEntries(Object.entries(fields ?? {}).filter(([name]) => !names.includes(name)));
-
-/** A Job that does now what a CronJob would do at its next run. */
-export function runNow({metadata, spec}, now) {
-  const {metadata: template = {}, spec: work} = spec.jobTemplate;
-  const owner = {apiVersion: 'batch/v1', kind: 'CronJob', name: metadata.name, uid: metadata.uid, controller: true};
-  return {
-    apiVersion: 'batch/v1',
-    kind: 'Job',
-    metadata: {
-      name: shortened(metadata.name, `-manual-${Math.floor(now / 1000).toString(36)}`),
-      namespace: metadata.namespace,
-      labels: template.labels,
-      annotations: {...template.annotations, ...MANUAL},
-      ownerReferences: [owner],
-    },
-    spec: work,
-  };
-}
 
 /** The last retry of a Job, or the Job itself if there is none. `jobs` are all that may be one. */
 export function lastRetry(job, jobs) {

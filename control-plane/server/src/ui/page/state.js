@@ -107,7 +107,8 @@ export function telling(pod) {
 /** Why a Job has failed, in one line. The server knows no problem of a Job that is deleted. */
 export function jobFailure(job) {
   if (trouble(job)?.level === 'bad') return trouble(job).detail;
-  const exit = job.record?.exitCode ? ` (exit code ${job.record.exitCode})` : '';
+  // The message of a record with a cause names the exit code already.
+  const exit = job.record?.exitCode && !job.record.cause ? ` (exit code ${job.record.exitCode})` : '';
   return `${condition(job, 'Failed')?.message ?? ''}${exit}`;
 }
 

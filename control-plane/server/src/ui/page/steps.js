@@ -7,6 +7,7 @@ import {jobState, jobTimes, owner} from './state.js';
 export const RUN = 'bosun.dev/pipeline-run';
 const STEPS = 'bosun.dev/pipeline-steps';
 const TRIGGER = 'bosun.dev/trigger';
+const PARAMETERS = 'bosun.dev/trigger-parameters';
 
 /** @type {(text?: string) => string[][]} Splits a list such as `a, b=c`. */
 const entries = (text = '') => text.split(',').filter(Boolean).map((part) => part.split('=').map((word) => word.trim()));
@@ -127,9 +128,27 @@ function runOf(name, all) {
 /** @param {CronJob} cronJob The runs that were asked for and have not started. */
 export const triggersOf = ({metadata}) => metadata.annotations?.[TRIGGER]?.split(' ').filter(Boolean) ?? [];
 
-/** @type {(cronJob: CronJob, now: number) => object} The merge patch that asks for a run, as `bosun trigger` does. */
-export function triggered(cronJob, now) {
+/**
+ * The variables that a run of these CronJobs may set, with their values in the templates.
+ * @param {CronJob[]} cronJobs
+ * @returns {Map<string, string>}
+ */
+export function variablesOf(cronJobs) {
+  const pods = cronJobs.map(({spec}) => spec.jobTemplate.spec.template.spec);
+  const all = pods.flatMap((pod) => [...(pod.initContainers ?? []), ...pod.containers]).flatMap(({env}) => env ?? []);
+  const settable = all.filter(({name}) => !all.some((other) => other.name === name && other.valueFrom));
+  return new Map(settable.map(({name, value}) => [name, value ?? '']));
+}
+
+/**
+ * The merge patch that asks for a run, as `bosun trigger` does.
+ * @type {(cronJob: CronJob, now: number, env?: Record<string, string>) => object}
+ */
+export function triggered(cronJob, now, env = {}) {
   const entry = `${new Date(now).toISOString()}/t${Math.floor(now).toString(36)}`;
+  /** @type {Record<string, string>} */
   const annotations = {[TRIGGER]: [...triggersOf(cronJob), entry].join(' ')};
+  const earlier = JSON.parse(cronJob.metadata.annotations?.[PARAMETERS] ?? '[]');
+  if (Object.keys(env).length) annotations[PARAMETERS] = JSON.stringify([...earlier, {runs: entry, env}]);
   return {metadata: {resourceVersion: cronJob.metadata.resourceVersion, annotations}};
 }

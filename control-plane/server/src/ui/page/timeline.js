@@ -1,5 +1,6 @@
 // CronJobs on a common axis of time: how their last runs went, what runs now, and what comes next.
 
+import {marks} from './charts.js';
 import {upcoming} from './cron.js';
 import {h} from './dom.js';
 import {clock, date, DAY, fullTime, HOUR, midnight, MINUTE, moment, now, span, time, until, weekday} from './format.js';
@@ -38,14 +39,14 @@ export function rangeChoice(name) {
 const RINGS_MAX = 70;
 
 /** A row for each CronJob. `jobs` are all runs that are known, and `since` is the time after which none is missing. */
-export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNamespace) {
+export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNamespace, records) {
   const range = {start: now() - before, end: now() + after, step, since};
   return h(
     'div',
     {class: 'timeline', role: 'list', 'aria-label': 'CronJobs'},
     axis(range, h('div', {class: 'minor'}, 'Last run'), h('div', {class: 'minor'}, 'Next run')),
     [...byPipeline(cronJobs)].map(
-      ([cronJob, step]) => row(cronJob, step, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace)
+      ([cronJob, step]) => row(cronJob, step, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace, records)
     )
   );
 }
@@ -62,7 +63,7 @@ const place = (at, {start, end}) => `${((100 * (at - start)) / (end - start)).to
 
 /** The labels of the times. `headings` stand above the columns behind the tracks. */
 function axis(range, ...headings) {
-  const marks = [];
+  const labels = [];
   const first = midnight(range.start);
   for (let at = first; at < range.end; at += range.step) {
     // A label needs room before the end of the axis.
@@ -70,7 +71,7 @@ function axis(range, ...headings) {
     const isMidnight = at === midnight(at + HOUR) || range.step >= DAY;
     // Only the style sheet knows the width of the axis. It hides a label that is too near to that of the present time.
     const style = {'--at': place(at, range), '--from-now': Math.abs(at - now()) / (range.end - range.start)};
-    marks.push(
+    labels.push(
       h('span',
         {key: at, class: isMidnight ? 'label day' : 'label', style},
         range.step >= DAY ? [weekday(at), range.end - at >= DAY && h('span', {class: 'date'}, ` ${date(at)}`)] :
@@ -83,12 +84,12 @@ function axis(range, ...headings) {
   return h(
     'div',
     {key: 'axis', class: `axis ${range.step < DAY ? '' : 'days'}`, 'aria-hidden': 'true'},
-    h('div', {class: 'track'}, marks, present),
+    h('div', {class: 'track'}, labels, present),
     headings
   );
 }
 
-function row(cronJob, step, found, range, showsNamespace) {
+function row(cronJob, step, found, range, showsNamespace, records) {
   const {metadata, spec} = cronJob;
   const {last, running, next} = found;
   const state = cronJobState(cronJob, found);
@@ -100,7 +101,8 @@ function row(cronJob, step, found, range, showsNamespace) {
       {class: 'title'},
       linkTo('cronjob', metadata),
       h('small', {}, [showsNamespace && metadata.namespace, spec.schedule].filter(Boolean).join(' · ')),
-      step && h('small', {}, step)),
+      step && h('small', {}, step),
+      h('small', {}, marks(records.get(`${metadata.namespace}/${metadata.name}`) ?? []))),
     track(cronJob, found, range),
     h('div', {class: 'last'}, sign(state), latest && h('small', {}, jobDuration(latest))),
     h('div', {class: 'next'}, next !== undefined && [when(next), h('small', {}, until(next))])

@@ -23,6 +23,7 @@ use crate::session::testing::{SERVER, session};
 
 fn ended(exit_code: i32, silent: bool) -> ContainerState {
     ContainerState::Ended(Ended {
+        usage: Default::default(),
         exit_code,
         signal: 0,
         reason: "Error".to_owned(),

@@ -93,6 +93,12 @@ fn encode_ended(ended: &Ended) -> wire::Ended {
         started_at: ended.started_at.map(nanoseconds),
         finished_at: nanoseconds(ended.finished_at),
         silent: ended.silent,
+        usage: ended.usage.map(|usage| wire::TotalUsage {
+            cpu_millis: usage.cpu_millis,
+            peak_memory_bytes: usage.peak_memory_bytes,
+            is_sampled: usage.is_sampled,
+            is_memory_upper_bound: usage.is_memory_upper_bound,
+        }),
     }
 }
 
@@ -105,6 +111,12 @@ fn decode_ended(ended: wire::Ended) -> Ended {
         started_at: ended.started_at.map(wall),
         finished_at: wall(ended.finished_at),
         silent: ended.silent,
+        usage: ended.usage.map(|usage| crate::exit::TotalUsage {
+            cpu_millis: usage.cpu_millis,
+            peak_memory_bytes: usage.peak_memory_bytes,
+            is_sampled: usage.is_sampled,
+            is_memory_upper_bound: usage.is_memory_upper_bound,
+        }),
     }
 }
 
@@ -130,6 +142,7 @@ mod tests {
             started_at: Some(wall(1)),
             finished_at: wall(2),
             silent: true,
+            usage: None,
         };
         let state = |run: u32| match run % 2 {
             0 => RunState::Ended(ended.clone()),

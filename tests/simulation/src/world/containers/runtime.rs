@@ -50,6 +50,7 @@ impl PlayedRuntime {
             started_at: container.began.map(|(at, _)| self.wall(at)),
             finished_at: self.wall(end.at),
             silent: true,
+            usage: None,
         }
     }
 

@@ -30,6 +30,8 @@ pub const OUTAGES_MAX: usize = 50;
 const NAMED_MAX: usize = 5;
 /// The first format of entries whose readers all know outages. An older leader would send them under the names of other alerts.
 const OUTAGES_FORMAT: u32 = 8;
+/// A run that is too long is told within a minute. The rest of that minute is for two scans, and for the message.
+const HANG_WAIT_SECONDS: i64 = 40;
 /// The time between two scans of a small cluster.
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// Each pod adds this time, so that scans take a bounded share of a CPU.
@@ -169,7 +171,10 @@ fn confirm(listed: &mut Problem, seen: Problem, now: Time) {
     if is_pending(listed) {
         listed.message = seen.message;
         listed.count = seen.count;
-        listed.untold_since = has_lasted(listed.start_time.unwrap_or_default(), now).then_some(now);
+        let is_hang = OutageKind::of(listed) == Some(OutageKind::RunsTooLong);
+        let wait = if is_hang { HANG_WAIT_SECONDS } else { WAIT_SECONDS };
+        let due = listed.start_time.unwrap_or_default().plus_seconds(wait);
+        listed.untold_since = has_come(due, now, wait).then_some(now);
     } else if listed.end_time.take().is_some() && listed.told_time.is_some() {
         // Nobody was told that it was over.
         listed.untold_since = None;

@@ -38,7 +38,9 @@ pub(super) fn is_over(snapshot: &Snapshot, kind: OutageKind, listed: &Problem, n
             problems::of(snapshot, object, now).is_none_or(|found| Some(found.since) <= listed.start_time)
         }
         OutageKind::CannotStart => is_calm(),
+        OutageKind::EvictionLoop => problems::eviction_loop(snapshot, object, now).is_none(),
         OutageKind::ClaimLost
+        | OutageKind::RunsTooLong
         | OutageKind::WaitsForNode
         | OutageKind::BackupOverdue
         | OutageKind::Further => true,

@@ -3,7 +3,9 @@
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::problem::{Problem, Severity};
 use bosun_core::kinds::{self, deployment, pod};
-use bosun_core::problems::{self, BLOCKED, LATE, OUTDATED_SUPERVISOR, SLOW, replicas};
+use bosun_core::problems::{
+    self, BLOCKED, EVICTION_LOOP, LATE, OUTDATED_SUPERVISOR, RUNS_TOO_LONG, SLOW, replicas,
+};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -14,8 +16,8 @@ use crate::notifications::news::NOTIFICATION_ANNOTATION;
 use crate::notifications::outage_kind::OutageKind;
 use crate::notifications::subject::ProblemSubject;
 
-/// The first format of entries whose readers all know [`OutageKind::BackupOverdue`].
-const BACKUP_OUTAGE_FORMAT: u32 = 9;
+/// The first format of entries whose readers all know the outages of backups, evictions and long runs.
+const NEWER_OUTAGES_FORMAT: u32 = 9;
 
 /// An outage as one scan sees it.
 #[derive(Clone, Debug)]
@@ -120,11 +122,11 @@ fn has_time_to_start(object: &Object, pod: &Pod, now: Time) -> bool {
 
 fn kind_of(snapshot: &Snapshot, object: &Object, problem: &Problem, cause: Cause) -> Option<OutageKind> {
     let has_failed = problem.severity == Severity::Failed;
+    let if_known = |kind| (snapshot.entry_format() >= NEWER_OUTAGES_FORMAT).then_some(kind);
     match object.kind() {
-        Kind::Namespace if !has_failed => None,
-        Kind::Namespace => {
-            (snapshot.entry_format() >= BACKUP_OUTAGE_FORMAT).then_some(OutageKind::BackupOverdue)
-        }
+        _ if problem.reason == EVICTION_LOOP => if_known(OutageKind::EvictionLoop),
+        Kind::CronJob if problem.reason == RUNS_TOO_LONG => if_known(OutageKind::RunsTooLong),
+        Kind::Namespace => if_known(OutageKind::BackupOverdue).filter(|_| has_failed),
         Kind::Node => {
             (!has_failed && problem.reason != OUTDATED_SUPERVISOR).then_some(OutageKind::NodeUnhealthy)
         }

@@ -1,5 +1,7 @@
 //! Tests of the CronJob controller.
 
 mod cron_job_tests;
+mod due_time_tests;
 mod handover_tests;
 mod overdue_tests;
+mod parameter_tests;

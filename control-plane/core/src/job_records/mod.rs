@@ -2,20 +2,28 @@
 //!
 //! Each server makes them from the changes that it applies. So all servers have the same ones, whichever of them leads.
 
+mod columns;
+mod due_times;
+mod measure;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
+use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 use serde_json::Value;
 
+pub use columns::{COLUMNS, PARAMETERS_COLUMN, bytes_in_words, cells, time_in_words};
+pub use due_times::open_records;
+
 use crate::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
-use crate::kinds::cron_job::SCHEDULED_ANNOTATION;
+use crate::kinds::cron_job::{SCHEDULED_ANNOTATION, parameters};
 use crate::kinds::job::{self, JobOutcome, step};
-use crate::kinds::{self, Column, age, or_none, pod};
+use crate::kinds::{self, pod, problem};
 use crate::state::{Change, Snapshot, TooOld};
 
 /// The API group that shows the records.
@@ -35,36 +43,6 @@ const MESSAGE_CHARS_MAX: usize = 500;
 const PODS_READ_MAX: usize = 1_000;
 /// Pods that were deleted shortly before or after the end of their Job are searched in this many changes on each side.
 const CHANGES_READ_MAX: u64 = 1_000;
-
-/// The columns after the name.
-pub const COLUMNS: &[Column] = &[
-    Column::new("Due"),
-    Column::new("Started"),
-    Column::new("Duration"),
-    Column::new("Result"),
-    Column::new("Exit Code"),
-    Column::new("Node"),
-    Column::wide("Reason"),
-    Column::wide("Pod"),
-];
-
-/// The cells for [`COLUMNS`].
-pub fn cells(record: &JobRecord, now: Time) -> Vec<String> {
-    let (start, end) = (record.start_time, record.end_time);
-    let started = start.map(|start| format!("{} ago", age::since(Some(start), now)));
-    let duration = start.zip(end).map(|(start, end)| age::since(Some(start), end));
-    let exit_code = record.exit_code.map(|code| code.to_string());
-    vec![
-        or_none(&record.due_time),
-        or_none(&started.unwrap_or_default()),
-        or_none(&duration.unwrap_or_default()),
-        record.result.clone(),
-        or_none(&exit_code.unwrap_or_default()),
-        or_none(&record.node),
-        or_none(&record.reason),
-        or_none(&record.pod),
-    ]
-}
 
 /// A record as a document of the Kubernetes API.
 pub fn document(record: &JobRecord) -> Value {
@@ -93,27 +71,34 @@ pub fn version_of(record: &JobRecord) -> u64 {
     metadata.map_or(0, |metadata| metadata.resource_version.parse().unwrap_or(0))
 }
 
-/// The records of the Jobs that have ended after `version`, in this order.
+/// The records of the Jobs that have ended after `version`, and of the due times that were given up, in this order.
 ///
 /// # Errors
 /// The history no longer has all changes since then.
 pub fn ended_since(snapshot: &Snapshot, version: u64, now: Time) -> Result<Vec<JobRecord>, TooOld> {
-    let changes = snapshot.history().since(version)?;
-    let ended = changes.filter_map(|change| Some((change.version, ended_job(change)?)));
-    let records = ended.map(|(version, job)| {
-        let mut record = record_at(snapshot, job, version);
-        record.end_time.get_or_insert(now.whole_seconds());
-        record
-    });
-    Ok(records.collect())
+    let mut records = Vec::new();
+    for change in snapshot.history().since(version)? {
+        if let Some(job) = ended_job(change) {
+            let mut record = record_at(snapshot, job, change.version);
+            record.end_time.get_or_insert(now.whole_seconds());
+            records.push(record);
+        } else {
+            records.extend(due_times::given_up(snapshot, change));
+        }
+    }
+    Ok(records)
 }
 
 /// The record of a Job that has ended with the change of this version.
 pub fn record_at(snapshot: &Snapshot, job: &Job, version: u64) -> JobRecord {
-    let present = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
-    let pod = last_pod(job, present.chain(pods(snapshot, job)));
-    let pod = pod.or_else(|| last_pod(job, removed_pods(snapshot, job, version)));
-    record_of(job, version, pod)
+    let open = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
+    let with_uid = |pod| (&Pod::metadata(Arc::as_ref(pod)).uid, pod);
+    let mut found: BTreeMap<&String, &Arc<Pod>> = open.chain(pods(snapshot, job)).map(with_uid).collect();
+    let expected = usize::try_from(measure::ended_pods(job)).unwrap_or(0);
+    if found.len() < expected.clamp(1, PODS_READ_MAX) {
+        found.extend(removed_pods(snapshot, job, version).map(with_uid));
+    }
+    record_of(job, version, &found.into_values().collect::<Vec<_>>())
 }
 
 /// The records of the finished Jobs that have changed after `version`. Some may have ended before.
@@ -126,7 +111,8 @@ pub fn finished_since(snapshot: &Snapshot, version: u64) -> Vec<JobRecord> {
         (changed > version).then_some((changed, job))
     });
     changed
-        .map(|(changed, job)| record_of(job, changed, last_pod(job, pods(snapshot, job))))
+        .map(|(changed, job)| record_of(job, changed, &pods(snapshot, job).collect::<Vec<_>>()))
+        .chain(due_times::stored_since(snapshot, version))
         .collect()
 }
 
@@ -143,7 +129,8 @@ pub(crate) fn ended_job(change: &Change) -> Option<&Arc<Job>> {
     }
 }
 
-fn record_of(job: &Job, version: u64, pod: Option<&Arc<Pod>>) -> JobRecord {
+fn record_of(job: &Job, version: u64, pods: &[&Arc<Pod>]) -> JobRecord {
+    let pod = last_pod(job, pods.iter().copied());
     let (metadata, status) = (job.metadata(), job::status(job));
     let owner = kinds::controller_of(metadata).filter(|owner| owner.kind == Kind::CronJob.info().kind);
     let due_time = metadata.annotations.get(SCHEDULED_ANNOTATION);
@@ -160,7 +147,11 @@ fn record_of(job: &Job, version: u64, pod: Option<&Arc<Pod>>) -> JobRecord {
         step::mark(&mut kept, run, step::steps_of(metadata));
         step::mark_blocked(&mut kept, step::blocked_steps(metadata));
     }
-    JobRecord {
+    let cause = pod.and_then(|pod| problem::cause_of_failure(&failure, pod));
+    let (cause, message) = cause.map_or((failure.reason.clone(), failure.message), |cause| {
+        (cause.reason, cause.message)
+    });
+    let mut record = JobRecord {
         metadata: Some(kept),
         cron_job: owner.map_or_else(String::new, |owner| owner.name.clone()),
         due_time: due_time.cloned().unwrap_or_default(),
@@ -168,13 +159,20 @@ fn record_of(job: &Job, version: u64, pod: Option<&Arc<Pod>>) -> JobRecord {
         end_time: job::finished_at(status).or(metadata.deletion_timestamp),
         result: job::result_word(job).unwrap_or(DELETED).to_owned(),
         reason: failure.reason,
-        message: failure.message.chars().take(MESSAGE_CHARS_MAX).collect(),
+        message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         succeeded: status.succeeded,
         failed: status.failed,
         pod: pod.map_or_else(String::new, |pod| pod.metadata().name.clone()),
         node: pod.map_or_else(String::new, |pod| pod::spec(pod).node_name.clone()),
-        exit_code: pod.and_then(|pod| decisive_end(pod)).map(|end| end.exit_code),
-    }
+        exit_code: pod
+            .and_then(|pod| pod::decisive_end(pod))
+            .map(|end| end.exit_code),
+        cause,
+        parameters: parameters::of_job(metadata),
+        ..JobRecord::default()
+    };
+    measure::add(&mut record, job, pods);
+    record
 }
 
 fn pods<'s>(snapshot: &'s Snapshot, job: &Job) -> impl Iterator<Item = &'s Arc<Pod>> + use<'s> {
@@ -206,22 +204,4 @@ fn last_pod<'s>(job: &Job, pods: impl Iterator<Item = &'s Arc<Pod>>) -> Option<&
         Some(JobOutcome::Failed) | None => pod::phase::FAILED,
     };
     pods.max_by_key(|pod| (pod::status(pod).phase == phase, pod::finished_at(pod)))
-}
-
-/// The end of a container that tells how its pod went. Init containers count only if no other container has ended: among them are
-/// sidecars, which are stopped after the others.
-fn decisive_end(pod: &Pod) -> Option<&ContainerStateTerminated> {
-    let status = pod::status(pod);
-    first_failure(&status.container_statuses).or_else(|| first_failure(&status.init_container_statuses))
-}
-
-/// The end of the first container that has failed or, if none has, of the first one that has ended.
-fn first_failure(containers: &[ContainerStatus]) -> Option<&ContainerStateTerminated> {
-    let ends: Vec<&ContainerStateTerminated> = containers.iter().filter_map(last_end).collect();
-    let failed = ends.iter().find(|end| end.exit_code != 0);
-    failed.or(ends.first()).copied()
-}
-
-fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
-    pod::reported_end(container).or_else(|| container.last_state.as_ref()?.terminated.as_ref())
 }

@@ -1,5 +1,7 @@
 //! Owns `bosun history`: the past runs of CronJobs and Jobs, also those whose Jobs are deleted.
 
+mod rows;
+
 use super::pipeline_runs::{self, PipelineRun};
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
@@ -10,7 +12,7 @@ use crate::output::terminal::{print_line, print_lines};
 use crate::target::{self, Target};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client};
-use bosun_core::job_records::{self, COLUMNS};
+use bosun_core::job_records;
 use bosun_core::kinds::age;
 use bosun_core::kinds::job::step;
 use bosun_core::pipelines::RunState;
@@ -18,14 +20,19 @@ use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Kind, Time};
+use chrono::NaiveDate;
 use clap::Args as ClapArgs;
+use rows::Layout;
 use std::cmp::Reverse;
+
+/// How many runs are shown, unless a period is given.
+const RUNS_SHOWN: u32 = 20;
 
 /// The arguments of `history`.
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "Examples:\n  bosun history cronjob/nightly\n  bosun history pipeline/extract\n  \
-                  bosun history --failed -A\n  bosun history cronjob/nightly -o json\n  bosun logs job/nightly-29453880"
+                  bosun history --failed --since 12h -A\n  bosun history cronjob/nightly --due-times --since 2026-01-01\n  bosun history cronjob/nightly -o json\n  bosun logs job/nightly-29453880"
 )]
 pub struct Args {
     /// cronjob/NAME, pipeline/NAME or job/NAME; everything in the namespace if left out
@@ -34,9 +41,18 @@ pub struct Args {
     /// Only runs that have failed, and runs of CronJobs that were replaced or deleted before they ended
     #[arg(long)]
     failed: bool,
-    /// Show at most COUNT runs, the latest ones; 0 for all
-    #[arg(long, value_name = "COUNT", default_value_t = 20)]
-    limit: u32,
+    /// Show what became of each due time: also the skipped, missed, suspended and waiting ones, and why
+    #[arg(long, conflicts_with = "failed")]
+    due_times: bool,
+    /// Only what has ended since: a span before now such as 12h, a day in UTC such as 2026-01-31, or RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    since: Option<Moment>,
+    /// Only what was due until this time; a day counts as a whole
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    until: Option<Moment>,
+    /// Show at most COUNT runs, the latest ones; 0 for all [default: 20, or all with --since]
+    #[arg(long, value_name = "COUNT")]
+    limit: Option<u32>,
     /// wide, yaml, json, name or jsonpath=TEMPLATE
     #[arg(short, long, value_name = "FORM", value_parser = format::parse)]
     output: Option<Format>,
@@ -48,15 +64,73 @@ pub struct Args {
     no_headers: bool,
 }
 
+impl Args {
+    fn limit(&self) -> u32 {
+        self.limit
+            .unwrap_or(if self.since.is_some() { 0 } else { RUNS_SHOWN })
+    }
+
+    /// The first and the last instant of the period.
+    fn period(&self, now: Time) -> (Option<Time>, Option<Time>) {
+        (
+            self.since.map(|since| since.span(now).0),
+            self.until.map(|until| until.span(now).1),
+        )
+    }
+
+    /// Whether a run that was due and has ended at these times is in the period. Older servers ignore the period in a request.
+    fn includes(&self, due: &str, end: Option<Time>, now: Time) -> bool {
+        let (since, until) = self.period(now);
+        end.is_none_or(|end| Some(end) >= since) && until.is_none_or(|until| due.parse().ok() <= Some(until))
+    }
+}
+
+/// One end of a period.
+#[derive(Clone, Copy, Debug)]
+enum Moment {
+    SecondsAgo(i64),
+    Day(Time),
+    Instant(Time),
+}
+
+impl Moment {
+    fn parse(text: &str) -> Result<Self, String> {
+        let ago = crate::duration::parse(text)
+            .ok()
+            .and_then(|span| i32::try_from(span.as_secs()).ok());
+        let day = || text.parse::<NaiveDate>().ok()?.and_hms_opt(0, 0, 0);
+        ago.map(|seconds| Self::SecondsAgo(seconds.into()))
+            .or_else(|| Some(Self::Day(day()?.and_utc().into())))
+            .or_else(|| text.parse().ok().map(Self::Instant))
+            .ok_or_else(|| "write it like 12h, 7d, 2026-01-31 or 2026-01-31T03:00:00Z".to_owned())
+    }
+
+    /// Its first and its last second.
+    fn span(self, now: Time) -> (Time, Time) {
+        match self {
+            Self::SecondsAgo(seconds) => [now.whole_seconds().plus_seconds(-seconds); 2].into(),
+            Self::Day(midnight) => (midnight, midnight.plus_seconds(86_399)),
+            Self::Instant(time) => (time, time),
+        }
+    }
+}
+
 /// Shows the past runs, the latest first.
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    if let Some(name) = pipeline_runs::named(&args.words) {
-        return show_pipeline(context, &args, name).await;
-    }
-    let owner = owner(&args.words)?;
+    let owner = match pipeline_runs::named(&args.words) {
+        // All steps have the same due times.
+        Some(name) if args.due_times => Some((Kind::CronJob, name.to_owned())),
+        Some(name) => return show_pipeline(context, &args, name).await,
+        None => owner(&args.words)?,
+    };
     let client = context.client()?;
+    let now = context.now();
+    let (since, until) = args.period(now);
     let mut request = FindJobRecordsRequest {
-        limit: args.limit,
+        limit: args.limit(),
+        since,
+        until,
+        with_due_times: args.due_times,
         ..FindJobRecordsRequest::default()
     };
     if !args.all_namespaces {
@@ -72,12 +146,18 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     } else {
         client.job_records(request).await
     };
-    let found = match found {
+    let mut found = match found {
         Err(error) if error.is_unknown_call() => {
             bail!("the server is older than this program and keeps no history; upgrade it")
         }
         found => found?,
     };
+    if args.due_times && !found.has_due_times {
+        bail!("a server of an older release is left, and keeps no account of due times; upgrade it first");
+    }
+    found
+        .records
+        .retain(|record| args.includes(&record.due_time, record.end_time, now));
     if found.records.is_empty()
         && let Some((kind, name)) = &owner
         && !args.all_namespaces
@@ -85,7 +165,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         // A name that does not exist is an error.
         client.get(&Key::new(*kind, context.namespace(), name)).await?;
     }
-    show(context, &args, &found)?;
+    show(context, &client, &args, &found).await?;
     let latest = found.records.first().and_then(|record| record.metadata.as_ref());
     if let Some(name) = latest
         .and_then(step::pipeline_of)
@@ -111,9 +191,10 @@ async fn show_pipeline(context: &CommandContext, args: &Args, name: &str) -> Res
             .await?;
     }
     runs.retain(|run| !args.failed || matches!(run.state(), RunState::Failed | RunState::Stopped));
+    runs.retain(|run| args.includes(run.due(), run.end(), context.now()));
     let count = runs.len();
-    if args.limit != 0 {
-        runs.truncate(args.limit as usize);
+    if args.limit() != 0 {
+        runs.truncate(args.limit() as usize);
     }
     let format = args.output.clone().unwrap_or_default();
     match &format {
@@ -202,19 +283,37 @@ fn owner(words: &[String]) -> Result<Option<(Kind, String)>, UsageError> {
     }
 }
 
-fn show(context: &CommandContext, args: &Args, found: &FindJobRecordsResponse) -> Result<()> {
+async fn show(
+    context: &CommandContext,
+    client: &Client,
+    args: &Args,
+    found: &FindJobRecordsResponse,
+) -> Result<()> {
     let format = args.output.clone().unwrap_or_default();
     match &format {
         Format::Table | Format::Wide if found.records.is_empty() => {
             context.terminal.note("No run has ended yet, or none that fits.");
         }
         Format::Table | Format::Wide => {
-            let is_wide = matches!(format, Format::Wide);
-            let table = table(&found.records, is_wide, args.all_namespaces, context.now());
+            let layout = Layout {
+                is_wide: matches!(format, Format::Wide),
+                has_namespaces: args.all_namespaces,
+            };
+            let table = if args.due_times {
+                rows::due_times(&found.records, layout)
+            } else {
+                let quoted = if args.failed { &found.records[..] } else { &[] };
+                rows::runs(
+                    &found.records,
+                    &rows::last_lines(client, quoted).await,
+                    layout,
+                    context.now(),
+                )
+            };
             print_lines(table.lines(!args.no_headers))?;
         }
         Format::Name => {
-            for record in &found.records {
+            for record in found.records.iter().filter(|record| record.due_times.is_none()) {
                 print_line(&reference(Kind::Job, &metadata(record).name))?;
             }
         }
@@ -225,31 +324,13 @@ fn show(context: &CommandContext, args: &Args, found: &FindJobRecordsResponse) -
     }
     if found.more {
         // On standard error, so that programs that read the output do not see it.
-        context.terminal.note(if args.limit == 0 {
+        context.terminal.note(if args.limit() == 0 {
             "There are older ones, but they do not fit into an answer. Name a CronJob or a Job to see more of its runs."
         } else {
             "There are older ones; --limit shows more of them."
         });
     }
     Ok(())
-}
-
-fn table(records: &[JobRecord], is_wide: bool, with_namespaces: bool, now: Time) -> Table {
-    let shown = |columns: Vec<String>| {
-        let columns = COLUMNS.iter().zip(columns);
-        let shown = columns.filter(move |(column, _)| is_wide || !column.wide);
-        shown.map(|(_, text)| text)
-    };
-    let headings = COLUMNS.iter().map(|column| column.name.to_owned()).collect();
-    let first = with_namespaces.then(|| "Namespace".to_owned());
-    let mut table = Table::new(first.into_iter().chain(["Job".to_owned()]).chain(shown(headings)));
-    for record in records {
-        let metadata = metadata(record);
-        let first = with_namespaces.then(|| metadata.namespace.clone());
-        let names = first.into_iter().chain([metadata.name]);
-        table.push(names.chain(shown(job_records::cells(record, now))).collect());
-    }
-    table
 }
 
 fn metadata(record: &JobRecord) -> ObjectMeta {
@@ -297,12 +378,16 @@ mod tests {
             node: "n1".to_owned(),
             ..JobRecord::default()
         };
-        let lines = table(&[record], false, true, Time::from_seconds(600)).lines(true);
+        let layout = Layout {
+            is_wide: false,
+            has_namespaces: true,
+        };
+        let lines = rows::runs(&[record], &[], layout, Time::from_seconds(600)).lines(true);
         assert_eq!(
             lines,
             [
-                "NAMESPACE   JOB                DUE                         STARTED   DURATION   RESULT   EXIT CODE   NODE",
-                "shop        nightly-29453761   2026-01-01T03:00:00+01:00   10m ago   75s        Failed   3           n1",
+                "NAMESPACE   JOB                DUE                         STARTED   DURATION   RESULT   EXIT CODE   NODE   ATTEMPTS   MEMORY   CAUSE",
+                "shop        nightly-29453761   2026-01-01T03:00:00+01:00   10m ago   75s        Failed   3           n1     <none>     <none>   <none>",
             ]
         );
     }

@@ -1,0 +1,82 @@
+//! `Jobs.Trigger`: appends a run to the triggers of a CronJob, once for each key.
+
+use bosun_core::admission::{Patch, PatchType};
+use bosun_core::kinds::cron_job::triggers::{self, Trigger};
+use bosun_core::refusal::Refusal;
+use bosun_core::state::{NO_REQUEST, RequestId};
+use bosun_core::unknown_fields::UnknownFields;
+use bosun_proto::api::{TriggerRequest, TriggerResponse};
+use bosun_proto::batch_v1::CronJob;
+use bosun_proto::{Key, Kind, Resource as _};
+use serde_json::json;
+
+use super::{lookup, new_job};
+use crate::api::object_operations::WriteOptions;
+use crate::api::operations::Operations;
+use crate::replica::Freshness;
+
+/// How often the request is decided again because the CronJob has changed. The client may repeat it afterwards.
+const ATTEMPTS_MAX: usize = 32;
+
+/// Without a key, the id of the request stands in for it: a server repeats a request if the leader dies.
+pub(super) async fn trigger(
+    operations: &Operations,
+    key: &Key,
+    request: TriggerRequest,
+    id: RequestId,
+) -> Result<TriggerResponse, Refusal> {
+    let suffix = new_job::run_suffix(&request.key, &id)?;
+    let job = Key::new(Kind::Job, &key.namespace, format!("{}-{suffix}", key.name));
+    let new = Trigger {
+        due: request
+            .due_time
+            .unwrap_or_else(|| operations.replica().now())
+            .whole_seconds(),
+        suffix: Some(suffix),
+        parameters: request.env.into_iter().collect(),
+    };
+    let mut response = TriggerResponse {
+        namespace: key.namespace.to_string(),
+        name: job.name.to_string(),
+        ..TriggerResponse::default()
+    };
+    for _ in 0..ATTEMPTS_MAX {
+        let snapshot = operations.snapshot(Freshness::MostRecent).await?;
+        let cron_job = snapshot
+            .find_key::<CronJob>(key)
+            .ok_or_else(|| Refusal::NotFound(key.clone()))?;
+        let mut waiting = triggers::of(cron_job);
+        if waiting.iter().any(|trigger| trigger.suffix == new.suffix) {
+            return Ok(response);
+        }
+        match lookup::uid_of(operations, &job).await {
+            Err(Refusal::NotFound(_)) => {}
+            found => return found.map(|_| response),
+        }
+        waiting.push(new.clone());
+        let annotations = serde_json::Value::from_iter(triggers::annotations(&waiting));
+        let document = json!({"metadata": {"resourceVersion": cron_job.metadata().resource_version, "annotations": annotations}});
+        let document = document.to_string();
+        let patch = Patch {
+            patch_type: PatchType::Merge,
+            document: document.as_bytes(),
+            unknown_fields: UnknownFields::Refuse,
+            other_uid_is_invalid: false,
+            is_for_older_autoscaler: false,
+        };
+        match operations
+            .patch(NO_REQUEST, key, &patch, false, &WriteOptions::default())
+            .await
+        {
+            Err(Refusal::Conflict(..)) => {}
+            written => {
+                response.warnings = written?.warnings;
+                response.created = true;
+                return Ok(response);
+            }
+        }
+    }
+    Err(Refusal::Unavailable(format!(
+        "{key} changes all the time; try again"
+    )))
+}

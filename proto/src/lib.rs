@@ -45,8 +45,8 @@ pub use scalars::{IntOrString, MicroTime, Quantity, Time};
 pub use shared::{Shared, SharedList, SharedTexts};
 
 /// The release of Kubernetes that servers and nodes report as their version, major and minor. Clients compare it with
-/// their own. The schema and the conformance tests are those of a later release, 1.37.
-pub const KUBERNETES_RELEASE: (&str, &str) = ("1", "33");
+/// their own. It is the release of the schema and the conformance tests.
+pub const KUBERNETES_RELEASE: (&str, &str) = ("1", "37");
 
 /// Part of `status.declaredFeatures` of a node that isolates pods: a container engine enforces their securityContext, and
 /// each pod has a network of its own. Only such nodes get pods of namespaces with a Pod Security level.
@@ -115,6 +115,7 @@ pub use k8s::networking::v1 as networking_v1;
 pub use k8s::node::v1 as node_v1;
 pub use k8s::notifications::v1 as notifications_v1;
 pub use k8s::policy::v1 as policy_v1;
+pub use k8s::previews::v1 as previews_v1;
 pub use k8s::rbac::v1 as rbac_v1;
 pub use k8s::records::v1 as records_v1;
 pub use k8s::scheduling::v1 as scheduling_v1;

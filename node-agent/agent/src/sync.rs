@@ -319,7 +319,7 @@ impl Pods {
             // If the pod is stopped, the acknowledgement of its report is on the way. Otherwise the control plane has set the
             // final phase by itself.
             Some(record) if is_final => {
-                if !record.stopped {
+                if !record.stopped && !lifecycle::complete_if_done(record, now) {
                     lifecycle::remove_surplus(record, now);
                     self.finished.insert(Arc::clone(&uid), Some(now));
                 }

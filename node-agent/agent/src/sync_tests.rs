@@ -343,3 +343,34 @@ fn a_late_start_of_a_removed_pod_is_killed() {
     );
     assert_eq!(pods.observe_recovered(&start).to_kill, killed);
 }
+
+#[test]
+fn only_work_that_had_succeeded_is_still_reported_after_its_pod_was_given_up() {
+    for (found, is_reported) in [
+        (RunState::Ended(ended(0, "Completed")), true),
+        (RunState::Ended(ended(1, "Error")), false),
+        (RunState::Running { started_at: at(0) }, false),
+    ] {
+        let id = ContainerId {
+            pod_uid: "a".into(),
+            container: "a".into(),
+            run: 0,
+        };
+        let mut pods = Pods::recovered(
+            Inventory {
+                containers: vec![(id, found)],
+                ..Inventory::default()
+            },
+            at(2),
+        );
+        let mut list = full(&["a"], &[], true);
+        list.pods[0].status.get_or_insert_default().phase = "Failed".into();
+        pods.handle_initial_list(list, at(2));
+        let record = pods.records.get_mut("a").unwrap();
+        lifecycle::advance(record, &node(), at(2));
+        assert_eq!(
+            !is_removed(record) && record.phase == Phase::Succeeded,
+            is_reported
+        );
+    }
+}

@@ -11,6 +11,7 @@ type Info = [u32; 10];
 const WDIOC_GETSUPPORT: Opcode = opcode::read::<Info>(b'W', 0);
 const WDIOC_SETTIMEOUT: Opcode = opcode::read_write::<u32>(b'W', 6);
 const WDIOC_GETTIMEOUT: Opcode = opcode::read::<u32>(b'W', 7);
+const WDIOC_GETPRETIMEOUT: Opcode = opcode::read::<u32>(b'W', 9);
 
 /// The device goes on when it is closed, unless the character `V` was written last.
 pub const WDIOF_MAGICCLOSE: u32 = 0x0100;
@@ -30,6 +31,11 @@ pub fn set_timeout(device: &OwnedFd, seconds: u32) -> Result<u32, Errno> {
 /// The timeout of a device, in seconds.
 pub fn timeout(device: &OwnedFd) -> Result<u32, Errno> {
     exchange::<WDIOC_GETTIMEOUT>(device, 0)
+}
+
+/// How many seconds before its timeout a device raises an interrupt, which may panic the kernel.
+pub fn pretimeout(device: &OwnedFd) -> Result<u32, Errno> {
+    exchange::<WDIOC_GETPRETIMEOUT>(device, 0)
 }
 
 /// Makes a request whose argument begins with `number`. Returns the number that the driver has left there.

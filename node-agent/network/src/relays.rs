@@ -91,6 +91,10 @@ impl Plan {
                 let message = "containers on other nodes cannot be reached; `bosun network check` says why";
                 plan.warnings.push(warning(&service, message.to_owned()));
             }
+            if !service.balancer_addresses.is_empty() {
+                plan.warnings
+                    .push(lacks(&service, "the address of another load balancer"));
+            }
             add(&mut plan, &service);
         }
         plan

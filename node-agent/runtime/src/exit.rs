@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The exit code of a container that was killed, as shells report it: 128 + SIGKILL.
 pub const KILLED: i32 = 137;
 
+/// The reason of a container whose exit is unknown. Source: the kubelet.
+pub const STATUS_UNKNOWN: &str = "ContainerStatusUnknown";
+
 /// Whether a container ended through no fault of its own: its node stopped it.
 pub fn is_of_node(reason: &str) -> bool {
     matches!(reason, LEASE_EXPIRED | NODE_SHUTDOWN)
@@ -86,7 +89,7 @@ impl Ended {
         Self {
             exit_code: KILLED,
             signal: 0,
-            reason: "ContainerStatusUnknown".to_owned(),
+            reason: STATUS_UNKNOWN.to_owned(),
             message: why.to_owned(),
             started_at,
             finished_at,

@@ -50,7 +50,7 @@ pub use self::container::{
 pub use self::device::{ContainerDevice, DeviceEdits, DeviceFile, DeviceHook};
 pub use self::engine::unmount_sub_paths;
 pub use self::error::{EngineError, HostPathError, RuntimeError, StreamError};
-pub use self::exit::{Ended, KILLED, LEASE_EXPIRED, NODE_SHUTDOWN, TotalUsage, is_of_node};
+pub use self::exit::{Ended, KILLED, LEASE_EXPIRED, NODE_SHUTDOWN, STATUS_UNKNOWN, TotalUsage, is_of_node};
 pub use self::hosts_file::{HOSTS, HostAlias, NSSWITCH, alias_lines, own_hosts, write_in_place};
 pub use self::interface::{Cleanup, EVENTS_MAX, Runtime, VolumeCopy};
 pub use self::linux::usage::Usage;

@@ -774,6 +774,9 @@ pub struct NetworkService {
     /// The clients that may use the ports of a LoadBalancer; empty for all.
     #[prost(string, repeated, tag = "10")]
     pub source_ranges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The addresses that another load balancer leads to the nodes.
+    #[prost(fixed32, repeated, tag = "11")]
+    pub balancer_addresses: ::prost::alloc::vec::Vec<u32>,
 }
 impl ::prost::Name for NetworkService {
     const NAME: &'static str = "NetworkService";

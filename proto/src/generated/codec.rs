@@ -41,6 +41,8 @@ implement_grpc_message!(crate::generated::bosun::api::v1::ListServersRequest);
 implement_grpc_message!(crate::generated::bosun::api::v1::ListServersResponse);
 implement_grpc_message!(crate::generated::bosun::api::v1::LogChunk);
 implement_grpc_message!(crate::generated::bosun::api::v1::LogsRequest);
+implement_grpc_message!(crate::generated::bosun::api::v1::NodeLossRequest);
+implement_grpc_message!(crate::generated::bosun::api::v1::NodeLossResponse);
 implement_grpc_message!(crate::generated::bosun::api::v1::Object);
 implement_grpc_message!(crate::generated::bosun::api::v1::PatchRequest);
 implement_grpc_message!(crate::generated::bosun::api::v1::RecoverRequest);

@@ -10478,6 +10478,7 @@ match field {
 "toldTime" => self.told_time = ReadJson::read(value, unknown)?,
 "reason" => self.reason = ReadJson::read(value, unknown)?,
 "lastLine" => self.last_line = ReadJson::read(value, unknown)?,
+"deleted" => self.deleted = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -10496,6 +10497,7 @@ crate::json::write_entry(map, "untoldSince", &self.untold_since)?;
 crate::json::write_entry(map, "toldTime", &self.told_time)?;
 crate::json::write_entry(map, "reason", &self.reason)?;
 crate::json::write_entry(map, "lastLine", &self.last_line)?;
+crate::json::write_entry(map, "deleted", &self.deleted)?;
 Ok(())
 }
 }
@@ -11602,6 +11604,107 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::VolumeNodeResources);
+impl crate::json::Message for crate::generated::k8s::io::api::previews::v1::NodeLossReport {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"losses" => self.losses = ReadJson::read(value, unknown)?,
+"checkedNodes" => self.checked_nodes = ReadJson::read(value, unknown)?,
+"totalNodes" => self.total_nodes = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "losses", &self.losses)?;
+crate::json::write_entry(map, "checkedNodes", &self.checked_nodes)?;
+crate::json::write_entry(map, "totalNodes", &self.total_nodes)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::previews::v1::NodeLossReport);
+impl crate::times::Times for crate::generated::k8s::io::api::previews::v1::NodeLossReport {
+fn drop_zero_times(&mut self) {
+self.losses.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.losses.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.losses.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::previews::v1::NodeLoss {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"nodes" => self.nodes = ReadJson::read(value, unknown)?,
+"effects" => self.effects = ReadJson::read(value, unknown)?,
+"omittedEffects" => self.omitted_effects = ReadJson::read(value, unknown)?,
+"assumptions" => self.assumptions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "nodes", &self.nodes)?;
+crate::json::write_entry(map, "effects", &self.effects)?;
+crate::json::write_entry(map, "omittedEffects", &self.omitted_effects)?;
+crate::json::write_entry(map, "assumptions", &self.assumptions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::previews::v1::NodeLoss);
+impl crate::times::Times for crate::generated::k8s::io::api::previews::v1::NodeLoss {
+fn drop_zero_times(&mut self) {
+self.effects.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.effects.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.effects.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::previews::v1::NodeLossEffect {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"outcome" => self.outcome = ReadJson::read(value, unknown)?,
+"survives" => self.survives = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"pods" => self.pods = ReadJson::read(value, unknown)?,
+"seconds" => self.seconds = ReadJson::read(value, unknown)?,
+"lastBackupTime" => self.last_backup_time = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "kind", &self.kind)?;
+crate::json::write_entry(map, "namespace", &self.namespace)?;
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "outcome", &self.outcome)?;
+crate::json::write_entry(map, "survives", &self.survives)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "pods", &self.pods)?;
+crate::json::write_entry(map, "seconds", &self.seconds)?;
+crate::json::write_entry(map, "lastBackupTime", &self.last_backup_time)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::previews::v1::NodeLossEffect);
+impl crate::times::Times for crate::generated::k8s::io::api::previews::v1::NodeLossEffect {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_backup_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_backup_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_backup_time);
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::authentication::v1::TokenRequest {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

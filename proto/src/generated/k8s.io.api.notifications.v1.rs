@@ -167,6 +167,9 @@ pub struct Problem {
     /// The last line of output of the run, with includeOutput. Absent until a server has looked for it.
     #[prost(string, optional, tag = "13")]
     pub last_line: ::core::option::Option<::prost::alloc::string::String>,
+    /// The outage has ended because the object was deleted.
+    #[prost(bool, tag = "14")]
+    pub deleted: bool,
 }
 impl ::prost::Name for Problem {
     const NAME: &'static str = "Problem";

@@ -146,6 +146,11 @@ pub mod k8s {
                     include!("k8s.io.api.policy.v1.rs");
                 }
             }
+            pub mod previews {
+                pub mod v1 {
+                    include!("k8s.io.api.previews.v1.rs");
+                }
+            }
             pub mod rbac {
                 pub mod v1 {
                     include!("k8s.io.api.rbac.v1.rs");

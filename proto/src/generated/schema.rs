@@ -3130,6 +3130,7 @@ Field { name: "recentMessages", description: "How many messages were sent shortl
 impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M438 } }
 static M439: Message = Message { name: "io.k8s.api.notifications.v1.Problem", description: "Something that is wrong.", atomic: false, fields: &[
 Field { name: "count", description: "How often it has happened.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "deleted", description: "The outage has ended because the object was deleted.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "endTime", description: "Since when all is well again.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "jobName", description: "The Job that failed. Empty if none did.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "The kind of the object that has the problem, such as Job, StatefulSet or Node. Server for a server.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3395,55 +3396,80 @@ static M480: Message = Message { name: "io.k8s.api.storage.v1.VolumeNodeResource
 Field { name: "count", description: "The most volumes; unlimited when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeNodeResources { fn schema() -> &'static Message { &M480 } }
-static M481: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M482), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M484), is_required: false, merging: &PLAIN },
+static M481: Message = Message { name: "io.k8s.api.previews.v1.NodeLossReport", description: "The answer to the question what would happen if nodes died.", atomic: false, fields: &[
+Field { name: "checkedNodes", description: "How many nodes were checked before the time was up.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "losses", description: "For named nodes, their one loss. Otherwise the loss of each single node that something would not survive.", shape: Shape::List, value: Value::Message(&M482), is_required: false, merging: &PLAIN },
+Field { name: "totalNodes", description: "How many there are to check: the named ones, or all that are Ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M481 } }
-static M482: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossReport { fn schema() -> &'static Message { &M481 } }
+static M482: Message = Message { name: "io.k8s.api.previews.v1.NodeLoss", description: "What happens if some nodes die in the same instant, and stay dead.", atomic: false, fields: &[
+Field { name: "assumptions", description: "What the servers cannot know, for people to read.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "effects", description: "What happens to each workload, Service and CronJob that is concerned. Those that do not survive come first.", shape: Shape::List, value: Value::Message(&M483), is_required: false, merging: &PLAIN },
+Field { name: "nodes", description: "The nodes.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "omittedEffects", description: "How many further effects the list has no room for.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLoss { fn schema() -> &'static Message { &M482 } }
+static M483: Message = Message { name: "io.k8s.api.previews.v1.NodeLossEffect", description: "What the loss does to one object.", atomic: false, fields: &[
+Field { name: "kind", description: "Such as Deployment or Service. Pod for a pod without one of Bosun's controllers, and Cluster for the servers.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "lastBackupTime", description: "With WaitsForData: when the claim with the oldest backup was last backed up. Absent if a claim has no backup.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "The details, for people to read.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "name", description: "Empty for the cluster.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "namespace", description: "Empty for the cluster.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "outcome", description: "For a workload: Moves, Preempts, MayMove, Unknown, Competes, WaitsForData, WaitsForNode, FitsNowhere, Fails or NotReplaced. For a Service: Interrupted or NoBackend. For a CronJob: NoSuitableNode. For the cluster: MajorityLost. Later releases may add others.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "pods", description: "How many of its pods end or are cut off.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "seconds", description: "How long after the death its last replacement has a node, or a Service has a backend again. The start of the programs comes on top.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "survives", description: "False if it needs a person, or the node's return.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossEffect { fn schema() -> &'static Message { &M483 } }
+static M484: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M485), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M487), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M484 } }
+static M485: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
 Field { name: "audiences", description: "For which programs the token is; each refuses tokens that do not name it. By default, the token is for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M483), is_required: false, merging: &PLAIN },
+Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M486), is_required: false, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "How long the token is valid: from 600 on, by default 3600.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M482 } }
-static M483: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M485 } }
+static M486: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Its uid, if the request is to fail when another object has that name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M483 } }
-static M484: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M486 } }
+static M487: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
 Field { name: "expirationTimestamp", description: "Until when the token is valid.", shape: Shape::One, value: Value::Time, is_required: true, merging: &PLAIN },
 Field { name: "token", description: "The token. Programs send it in the header Authorization, behind the word Bearer.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M484 } }
-static M485: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M487 } }
+static M488: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M486), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M489), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M485 } }
-static M486: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M488 } }
+static M489: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
 Field { name: "audiences", description: "The names of the program that asks. The token must be for one of them; without any, for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "token", description: "The token.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M486 } }
-static M487: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M489 } }
+static M490: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M488), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M491), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M491), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M494), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M487 } }
-static M488: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M490 } }
+static M491: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
 Field { name: "groups", description: "Their groups.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M490), is_required: false, merging: &PLAIN },
-Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M489), is_required: false, merging: &PLAIN },
+Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M493), is_required: false, merging: &PLAIN },
+Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M492), is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Their uid. No role depends on it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "Their name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M488 } }
-static M489: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M491 } }
+static M492: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
 Field { name: "group", description: "The API group; empty for the core group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the object; empty for all.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Empty for all namespaces, and for kinds without namespaces.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3452,96 +3478,96 @@ Field { name: "subresource", description: "Such as log.", shape: Shape::One, val
 Field { name: "verb", description: "get, list, watch, create, update, patch, delete or deletecollection.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "version", description: "The version of the API group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M489 } }
-static M490: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M492 } }
+static M493: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
 Field { name: "path", description: "Such as /version.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verb", description: "The HTTP method in small letters.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M490 } }
-static M491: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M493 } }
+static M494: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
 Field { name: "allowed", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
 Field { name: "denied", description: "Servers only know what is allowed, and never set this.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "Which binding allows it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M491 } }
-static M492: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M494 } }
+static M495: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M493), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M494), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M496), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M497), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M492 } }
-static M493: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M495 } }
+static M496: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
 Field { name: "namespace", description: "The namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M493 } }
-static M494: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M496 } }
+static M497: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "incomplete", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
-Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M496), is_required: true, merging: &PLAIN },
-Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M495), is_required: true, merging: &PLAIN },
+Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M499), is_required: true, merging: &PLAIN },
+Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M498), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M494 } }
-static M495: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M497 } }
+static M498: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
 Field { name: "apiGroups", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M495 } }
-static M496: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M498 } }
+static M499: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
 Field { name: "nonResourceURLs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M496 } }
-static M497: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M499 } }
+static M500: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M497 } }
-static M498: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M500 } }
+static M501: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M500), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M501), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M503), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M504), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M498 } }
-static M499: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M498), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M501 } }
+static M502: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M501), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M499 } }
-static M500: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M502 } }
+static M503: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
 Field { name: "maxReplicas", description: "The most replicas.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "minReplicas", description: "The fewest replicas; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M497), is_required: true, merging: &PLAIN },
+Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M500), is_required: true, merging: &PLAIN },
 Field { name: "targetCPUUtilizationPercentage", description: "The CPU usage to aim at, in percent of what the pods request; 80 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M500 } }
-static M501: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M503 } }
+static M504: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
 Field { name: "currentCPUUtilizationPercentage", description: "The CPU usage, in percent of what the pods request.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "currentReplicas", description: "The replicas of the workload before the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredReplicas", description: "The replicas after the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastScaleTime", description: "When the autoscaler last changed the replicas.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M501 } }
-static M502: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M504 } }
+static M505: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M503), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M504), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M506), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M507), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M502 } }
-static M503: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M505 } }
+static M506: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M503 } }
-static M504: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M506 } }
+static M507: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "selector", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M504 } }
-static M505: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M507 } }
+static M508: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
 Field { name: "action", description: "What was done or tried.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedCount", description: "How often, in Events of the older form.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedFirstTimestamp", description: "When it first happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -3555,12 +3581,12 @@ Field { name: "regarding", description: "The object.", shape: Shape::One, value:
 Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M157), is_required: false, merging: &PLAIN },
 Field { name: "reportingController", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M506), is_required: false, merging: &PLAIN },
+Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M509), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Normal or Warning.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M505 } }
-static M506: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M508 } }
+static M509: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
 Field { name: "count", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastObservedTime", description: "", shape: Shape::One, value: Value::MicroTime, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M506 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M509 } }

@@ -34,6 +34,7 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         self.log_uploads.take(record, &self.node.name);
+        self.sandboxes.recover(record, now);
         record.choose_image(&self.node, self.image_marks.contains(uid), now);
         record.held = self.network.holds(&mut self.node, record) || is_held;
         let volumes_retry_at = self
@@ -92,6 +93,7 @@ impl<R: Runtime> Agent<R> {
                 Step::Start(mut spec) => match written
                     .clone()
                     .and_then(|()| self.image_marks.note(record))
+                    .and_then(|()| self.sandboxes.note(record))
                     .and_then(|()| self.network.mount_name_files(&self.node, record, &mut spec))
                     .and_then(|()| tether::install(&*self.host.disk, &self.data_directory, &mut spec))
                 {
@@ -115,6 +117,7 @@ impl<R: Runtime> Agent<R> {
         self.requeue.set(uid, advance.requeue_at);
         if record.stopped {
             self.network.forget(&mut self.node, uid);
+            self.sandboxes.remove(uid);
             // An image may still be pulled for it.
             for container in &record.containers {
                 self.container_tasks.abort(&record.container_id(container));

@@ -16,6 +16,7 @@ mod process_limits;
 mod reclaim;
 mod requests;
 mod requeue;
+mod sandboxes;
 mod start;
 mod stopping;
 
@@ -42,6 +43,7 @@ use self::eviction::{Evictions, PressureCheck};
 use self::held_volumes::HeldVolumes;
 use self::image_marks::ImageMarks;
 use self::process_limits::ProcessWarnings;
+use self::sandboxes::Sandboxes;
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::agent::requeue::RequeueTimes;
@@ -79,6 +81,7 @@ struct Agent<R> {
     csi: Csi,
     disk_checks: DiskChecks,
     image_marks: ImageMarks,
+    sandboxes: Sandboxes,
     network: Network,
     pods: Pods,
     evictions: Evictions,
@@ -325,6 +328,7 @@ impl<R: Runtime> Agent<R> {
         }
         if let Some(known) = to_keep {
             self.image_marks.retain(|uid| self.pods.records.contains_key(uid));
+            self.sandboxes.retain(|uid| self.pods.records.contains_key(uid));
             self.log_uploads.retain(known);
         }
         to_advance

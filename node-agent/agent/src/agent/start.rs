@@ -21,6 +21,7 @@ use super::held_volumes::HeldVolumes;
 use super::image_marks::ImageMarks;
 use super::lease_check::shared_lease;
 use super::process_limits::ProcessWarnings;
+use super::sandboxes::Sandboxes;
 use super::stopping::{Stopping, mark_stopped};
 use super::{Agent, Inputs};
 use crate::agent::requeue::RequeueTimes;
@@ -169,6 +170,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         held_volumes: HeldVolumes::load(&*host.disk, directory.path())?,
         csi: Csi::recover(&config, &host, &machine.boot_id)?,
         image_marks: ImageMarks::load(Arc::clone(&host.disk), directory.path()),
+        sandboxes: Sandboxes::load(Arc::clone(&host.disk), directory.path()),
         disk_checks: DiskChecks::new(),
         pods: Pods::recovered(recovery.inventory, host.clock.wall()),
         evictions,

@@ -331,14 +331,10 @@ impl Network {
             }
         }
         let gateway = self.find_gateways().await;
-        let mut plan = self.plan(node, gateway.filter(|_| node.has_images));
+        let plan = self.plan(node, gateway.filter(|_| node.has_images));
         let running = || pods.records.values().filter(|record| !record.stopped);
-        plan.leave_to_pods(
-            &running()
-                .flat_map(|record| process_ports(&record.pod, node))
-                .collect(),
-        );
-        self.relays.follow(plan).await;
+        let pod_ports = running().flat_map(|record| process_ports(&record.pod, node));
+        self.relays.follow(plan, &pod_ports.collect()).await;
         let files = running()
             .filter(|record| record.has_begun())
             .flat_map(|record| self.files_of(node, record))

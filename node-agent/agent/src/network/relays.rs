@@ -10,6 +10,7 @@ use std::time::Duration;
 use bosun_host::{Connection, Host, Listener, OpenMode, read_fully};
 use bosun_network::listeners;
 use bosun_network::relays::Plan;
+use bosun_proto::network::TCP;
 use tokio::io::copy_bidirectional;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -53,7 +54,9 @@ impl Relays {
         &self.plan
     }
 
-    pub(super) async fn follow(&mut self, mut plan: Plan) {
+    /// `pod_ports` are the TCP ports that host processes declare.
+    pub(super) async fn follow(&mut self, mut plan: Plan, pod_ports: &BTreeSet<u16>) {
+        plan.leave_to_pods(pod_ports);
         while self.tasks.try_join_next().is_some() {}
         let outdated = self
             .listeners
@@ -92,7 +95,9 @@ impl Relays {
                 }
             }
         }
-        plan.avoid_listeners(|| self.listening_ports());
+        // A process that has just started listens long before the next look at the sockets, and may not be ready.
+        let declared = pod_ports.iter().map(|port| (TCP, *port));
+        plan.avoid_listeners(|| self.listening_ports().into_iter().chain(declared).collect());
         self.plan = plan;
     }
 

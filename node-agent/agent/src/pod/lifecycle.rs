@@ -20,7 +20,7 @@ use super::termination::{
     StopOptions, begin_stop, check_deadline, check_deletion, check_os, grace, stop, stop_container,
     stopping_note,
 };
-pub use super::termination::{evict, evict_over_limit, fence, remove, remove_surplus};
+pub use super::termination::{complete_if_done, evict, evict_over_limit, fence, remove, remove_surplus};
 use super::{
     Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress, images, pause,
 };
@@ -104,10 +104,16 @@ pub fn advance(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> Advan
         check_deletion(record, now);
         check_os(record, now, &mut advance);
         check_deadline(record, now, &mut advance);
+        if record.ending.is_none() {
+            record.renew_stopped_sandbox(now);
+        }
         if record.is_paused() {
             pause::advance(record, now, &mut advance);
-        } else if record.ending.is_none() {
-            start_due_containers(record, node, now, &mut advance);
+        } else {
+            if record.ending.is_none() {
+                start_due_containers(record, node, now, &mut advance);
+            }
+            // A pod that stops may need its token for hours.
             if record.containers.iter().any(ContainerRecord::is_alive) {
                 // If something is missing, running containers keep their current files.
                 drop(write_files(record, node, &mut advance));
@@ -271,7 +277,7 @@ pub(super) fn adopt_late_start(record: &mut PodRecord, event: &RuntimeEvent) {
 }
 
 /// Resets a container for its next run.
-fn next_run(container: &mut ContainerRecord, mut ended: Ended) {
+pub(super) fn next_run(container: &mut ContainerRecord, mut ended: Ended) {
     // The record keeps only one earlier run, so that run carries the usage of all.
     let earlier = container.last.as_ref().and_then(|last| last.usage);
     ended.usage = earlier.into_iter().chain(ended.usage).reduce(TotalUsage::then);

@@ -458,3 +458,15 @@ fn a_pod_for_windows_fails_before_anything_starts() {
     let status = windows.status();
     assert_eq!((&*status.phase, &*status.reason), ("Failed", "PodOSNotSupported"));
 }
+
+#[test]
+fn a_pod_in_its_grace_period_still_gets_new_files() {
+    let app = r#"{"name": "a", "command": ["run"], "volumeMounts": [{"name": "v", "mountPath": "/v"}]}"#;
+    let volumes = r#", "volumes": [{"name": "v", "downwardAPI": {"items": [{"path": "n", "fieldRef": {"fieldPath": "metadata.name"}}]}}]"#;
+    let mut life = life("Always", &[], &[app.to_owned()], volumes);
+    life.step();
+    life.started("a");
+    life.delete(3_600);
+    life.record.files_due = true;
+    assert_eq!(life.at(600).step(), "files v");
+}

@@ -29,6 +29,7 @@ pub mod probes_and_hooks;
 pub mod programs;
 pub mod pull_secrets;
 mod restart;
+pub(crate) mod sandbox;
 mod security_context;
 pub mod settings;
 pub mod shutdown;
@@ -350,6 +351,8 @@ pub struct PodRecord {
     pub needs_isolation: bool,
     /// Whether it is decided that it runs from its images, or as host processes.
     pub image_choice: ImageChoice,
+    /// `None` for a pod without init containers, and until it is known whether the pod's [`sandbox`] is still there.
+    pub first_runs: Option<sandbox::FirstRuns>,
 }
 
 impl PodRecord {
@@ -358,13 +361,6 @@ impl PodRecord {
         self.containers
             .iter()
             .any(|container| container.is_alive() || container.was_tried())
-    }
-
-    /// Whether a container cannot start because something it refers to is missing.
-    pub fn waits_for_something(&self) -> bool {
-        self.containers
-            .iter()
-            .any(|container| matches!(container.state, ContainerState::Blocked { .. }))
     }
 
     /// The ID of the current run of a container.

@@ -8,7 +8,7 @@ use bosun_proto::core_v1::{
     ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
 };
 use bosun_proto::pod_runtime::FROM_IMAGE;
-use bosun_runtime::{ContainerId, Ended, RunState};
+use bosun_runtime::{ContainerId, Ended, RunState, STATUS_UNKNOWN};
 
 use super::image_choice::{ImageChoice, needs_isolation};
 use super::pause::AfterPause;
@@ -58,6 +58,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         phase: phase(&reported),
         needs_isolation: needs_isolation(&reported),
         image_choice: ImageChoice::Open,
+        first_runs: None,
         ending: None,
         is_evicted: false,
         exceeded_limit: String::new(),
@@ -208,7 +209,7 @@ fn apply_reported(record: &mut ContainerRecord, status: &ContainerStatus, now: W
             record.state = ContainerState::Ended(Ended {
                 exit_code: 137,
                 signal: 0,
-                reason: "ContainerStatusUnknown".to_owned(),
+                reason: STATUS_UNKNOWN.to_owned(),
                 message: "the node agent has lost the record of this container, which was running when it was last seen"
                     .to_owned(),
                 started_at: running.started_at.map(WallTime::from),

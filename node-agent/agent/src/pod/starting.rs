@@ -128,6 +128,13 @@ fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec, node: &Nod
 }
 
 impl PodRecord {
+    /// Whether a container cannot start because something it refers to is missing.
+    pub fn waits_for_something(&self) -> bool {
+        self.containers
+            .iter()
+            .any(|container| matches!(container.state, ContainerState::Blocked { .. }))
+    }
+
     /// The earlier app container whose start or postStart hook this one has to wait for. A container that lacks its image or its
     /// ConfigMap holds up no other. Source: the kubelet.
     pub(crate) fn awaited_by(&self, container: &ContainerRecord) -> Option<&ContainerRecord> {

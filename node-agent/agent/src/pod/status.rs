@@ -14,7 +14,9 @@ use bosun_runtime::{ContainerId, Ended, is_of_node};
 use super::network::drains_for_shutdown;
 use super::pause::Pause;
 use super::termination::{ONLY_LINUX, OS_NOT_SUPPORTED};
-use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, enforcement};
+use super::{
+    Cause, ContainerRecord, ContainerState, CrashLoop, NodeFacts, Phase, PodRecord, Role, enforcement,
+};
 
 /// The conditions that the agent sets. The others belong to the scheduler and the control plane.
 pub const OWN_CONDITIONS: [&str; 4] = [
@@ -243,7 +245,12 @@ fn reported_state(
         | ContainerState::Starting
         | ContainerState::Blocked { .. } => {
             let has_init = record.regular_containers().any(|other| other.role != Role::App);
-            let has_its_turn = container.role != Role::App || record.is_initialized();
+            // In a new sandbox, an init container runs again although it has not failed.
+            let has_its_turn = match container.role {
+                Role::App => record.is_initialized(),
+                Role::Init | Role::Sidecar => container.crash_loop != CrashLoop::default(),
+                Role::Ephemeral => true,
+            };
             let reason = if container.run > 0 && has_its_turn {
                 "CrashLoopBackOff"
             } else if has_init {

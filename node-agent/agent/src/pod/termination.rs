@@ -9,9 +9,10 @@ use chrono::TimeDelta;
 
 use super::action::of_hook;
 use super::eviction::ScarceResource;
-use super::lifecycle::{Advance, Note, Step};
+use super::lifecycle::{Advance, Note, Step, restart};
 use super::network::drain_until;
 use super::probes_and_hooks::{Hook, HookCall};
+use super::restart::Restart;
 use super::{
     Cause, ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, PodTermination, Role, Signalled,
     enforcement,
@@ -39,6 +40,24 @@ pub fn remove_surplus(record: &mut PodRecord, now: WallTime) {
     if let Some(ending) = &mut record.ending {
         ending.cause = Cause::Removed;
     }
+}
+
+/// Ends a pod whose programs have all succeeded, so that this is reported although the control plane has given the pod up. Returns false
+/// for any other pod.
+pub fn complete_if_done(record: &mut PodRecord, now: WallTime) -> bool {
+    let mut apps = record
+        .containers
+        .iter()
+        .filter(|container| container.role == Role::App);
+    let is_done = record.ending.is_none()
+        && apps.all(|app| {
+            matches!(&app.state, ContainerState::Ended(ended) if ended.exit_code == 0 && restart(record, app, ended) == Restart::No)
+        });
+    if is_done {
+        begin_stop(record, Cause::Completed, now);
+        fence(record, now);
+    }
+    is_done
 }
 
 /// Kills a pod that the control plane does not know any more.

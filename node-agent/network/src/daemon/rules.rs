@@ -120,7 +120,7 @@ impl Rules {
             .chain(self.udp_frontends.values())
             .flatten();
         let targets = frontends
-            .filter(|frontend| frontend.address.is_none())
+            .filter(|frontend| frontend.address.is_none() || frontend.is_balanced)
             .flat_map(|frontend| {
                 let backends = frontend
                     .backends

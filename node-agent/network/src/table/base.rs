@@ -42,6 +42,8 @@ impl Layout {
                 map cluster-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
                 map node-ports {{ type inet_proto . inet_service : verdict; }}
                 map internal-node-ports {{ type inet_proto . inet_service : verdict; }}
+                map balancer-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
+                map internal-balancer-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
                 map from-pods {{ type ipv4_addr : verdict; }}
                 map to-pods {{ type ipv4_addr : verdict; }}
                 {}
@@ -67,6 +69,9 @@ impl Layout {
             chain services {{
                 ip daddr {dns} meta l4proto {{ tcp, udp }} th dport 53 dnat ip to {node}:{DNS_PORT}
                 ip daddr {services} ct mark set ct mark | {SERVICE_MARK} ip daddr . meta l4proto . th dport vmap @cluster-ips
+                ip saddr {own} ip daddr . meta l4proto . th dport vmap @internal-balancer-ips
+                fib saddr type local ip daddr . meta l4proto . th dport vmap @internal-balancer-ips
+                ip daddr . meta l4proto . th dport vmap @balancer-ips
                 ip daddr != 127.0.0.0/8 ip daddr != {own} fib daddr type local jump to-node
                 ip daddr != 127.0.0.0/8 fib daddr type local jump host-ports
             }}

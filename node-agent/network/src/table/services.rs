@@ -16,6 +16,9 @@ const TARGETS_MAX: usize = 20_000;
 /// The most ports times backends with session affinity. Each needs a set, and nft is slow to create sets.
 const AFFINITY_TARGETS_MAX: usize = 2_000;
 
+/// The most addresses of another load balancer that a Service has on the nodes. Each needs a chain for each port.
+const BALANCER_ADDRESSES_MAX: usize = 16;
+
 /// What decides on this node, besides the Service itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LocalFacts {
@@ -49,6 +52,18 @@ pub(crate) struct Frontend {
     pub(super) affinity_seconds: u32,
     /// Only for the node and its pods. As with kube-proxy, `externalTrafficPolicy: Local` does not apply to them.
     pub(super) is_internal: bool,
+    /// The address is that of another load balancer, and not a cluster IP.
+    pub(crate) is_balanced: bool,
+}
+
+impl Frontend {
+    fn map_of_address(&self) -> &'static str {
+        match (self.is_balanced, self.is_internal) {
+            (false, _) => "cluster-ips",
+            (true, false) => "balancer-ips",
+            (true, true) => "internal-balancer-ips",
+        }
+    }
 }
 
 /// The frontends of a Service, and a warning for each one that the node cannot have.
@@ -70,11 +85,22 @@ pub(crate) fn frontends(
     for (index, port) in service.ports.iter().enumerate().take(ports_max) {
         let protocol = port.protocol;
         let balanced = if port.load_balancer { port.port } else { 0 };
-        for (address, number, only_local, sources) in [
+        let own = [
             (Some(cluster_ip.into()), port.port, service.internal_local, None),
             (None, port.node_port, service.external_local, None),
             (None, balanced, service.external_local, sources.clone()),
-        ] {
+        ];
+        let foreign = service.balancer_addresses.iter().take(BALANCER_ADDRESSES_MAX);
+        let foreign = foreign.map(|address| {
+            (
+                Some((*address).into()),
+                port.port,
+                service.external_local,
+                sources.clone(),
+            )
+        });
+        for (address, number, only_local, sources) in own.into_iter().chain(foreign) {
+            let is_external = address != Some(cluster_ip.into());
             let Some(port) = port_number(number) else {
                 continue;
             };
@@ -98,10 +124,11 @@ pub(crate) fn frontends(
                 sources: sources.clone(),
                 affinity_seconds,
                 is_internal,
+                is_balanced: is_external && address.is_some(),
             };
             let variants = [false]
                 .into_iter()
-                .chain((only_local && address.is_none()).then_some(true));
+                .chain((only_local && is_external).then_some(true));
             frontends.extend(variants.map(frontend));
         }
     }
@@ -194,7 +221,7 @@ pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
     let mut part = Part::new();
     let sources = frontends.iter().find_map(|frontend| frontend.sources.as_ref());
     let sources = sources.map(|ranges| add_ranges(&mut part, ranges));
-    for frontend in frontends.iter().filter(|frontend| !frontend.backends.is_empty()) {
+    for frontend in frontends {
         let Frontend {
             address,
             protocol,
@@ -202,11 +229,25 @@ pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
             ..
         } = frontend;
         let (map, key) = match address {
-            Some(address) => ("cluster-ips", format!("{address} . {protocol} . {port}")),
+            Some(address) => (
+                frontend.map_of_address(),
+                format!("{address} . {protocol} . {port}"),
+            ),
             None if frontend.is_internal => ("internal-node-ports", format!("{protocol} . {port}")),
             None => ("node-ports", format!("{protocol} . {port}")),
         };
-        let chain = if address.is_some() && frontend.affinity_seconds == 0 && facts.has_shared_chains {
+        if frontend.backends.is_empty() {
+            // The node would send the packet back to its network, which leads the address here again.
+            if frontend.is_balanced {
+                part.insert(Item::element(map, key), ": drop".to_owned());
+            }
+            continue;
+        }
+        let chain = if address.is_some()
+            && !frontend.is_balanced
+            && frontend.affinity_seconds == 0
+            && facts.has_shared_chains
+        {
             add_to_shared_chain(&mut part, &key, frontend)
         } else {
             let sources = sources.as_deref().filter(|_| frontend.sources.is_some());

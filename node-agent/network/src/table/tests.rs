@@ -294,3 +294,21 @@ fn an_egress_rule_for_the_api_also_allows_its_proxy() {
         );
     }
 }
+
+#[test]
+fn the_address_of_another_balancer_has_its_own_map_and_is_dropped_without_backends() {
+    let script = |backends: &[&str], is_local| {
+        let mut found = service(
+            "a",
+            "10.96.0.2",
+            backends.iter().map(|pod| backend(pod, 81)).collect::<Vec<_>>(),
+        );
+        found.balancer_addresses = Vec::from_iter(address("192.0.2.80"));
+        found.external_local = is_local;
+        Table::default().update(vec![part(&found)])
+    };
+    let served = "balancer-ips { 192.0.2.80 . 6 . 80 : goto";
+    assert!(script(&["10.192.0.2"], false).contains(&format!(" {served}")));
+    assert!(script(&["10.192.0.2"], true).contains(&format!("internal-{served}")));
+    assert!(script(&[], false).contains("192.0.2.80 . 6 . 80 : drop"));
+}

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use super::proc::boot_id;
 
 /// `None` if the file was not written in this boot.
-pub(crate) fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> io::Result<Option<T>> {
+pub fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> io::Result<Option<T>> {
     let bytes = match disk.read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read?,
@@ -24,7 +24,7 @@ pub(crate) fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> io::Res
 }
 
 /// Replaces the file in one step.
-pub(crate) fn write(disk: &dyn Disk, path: &Path, content: &impl Serialize) -> io::Result<()> {
+pub fn write(disk: &dyn Disk, path: &Path, content: &impl Serialize) -> io::Result<()> {
     let draft = path.with_extension("new");
     let file = disk.open(&draft, OpenMode::WriteOrCreate)?;
     file.set_length(0)?;

@@ -1,7 +1,7 @@
 //! What is Linux and not Bosun: control groups, namespaces, mounts, processes and signals. Knows nothing of pods and
 //! engines, and imports nothing else of this crate.
 
-pub(crate) mod boot_file;
+pub mod boot_file;
 pub(crate) mod cgroups;
 pub(crate) mod escaped_processes;
 pub(crate) mod freezer;

@@ -88,6 +88,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Patch(args) => verbs::patch::run(context, args).await,
         Verb::Label(args) => verbs::label::run_label(context, args).await,
         Verb::Annotate(args) => verbs::label::run_annotate(context, args).await,
+        Verb::WhatIf(args) => verbs::what_if::run(context, args).await,
         Verb::Status(args) => verbs::status::run(context, args).await,
         Verb::Get(args) => verbs::get::run(context, args).await,
         Verb::Describe(args) => verbs::describe::run(context, args).await,

@@ -65,6 +65,7 @@ pub mod logins;
 mod logs;
 mod machine_setup;
 mod pod_stream;
+mod previews;
 #[cfg(test)]
 mod resume_tests;
 mod retained_logs;

@@ -10,6 +10,7 @@ use bosun_proto::api::invitations_client::InvitationsClient;
 use bosun_proto::api::job_records_client::JobRecordsClient;
 use bosun_proto::api::jobs_client::JobsClient;
 use bosun_proto::api::objects_client::ObjectsClient;
+use bosun_proto::api::previews_client::PreviewsClient;
 use bosun_proto::api::tails_client::TailsClient;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
@@ -73,6 +74,10 @@ impl Client {
 
     pub(crate) fn records(&self) -> JobRecordsClient<WithToken> {
         JobRecordsClient::new(self.channel()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn previews(&self) -> PreviewsClient<WithToken> {
+        PreviewsClient::new(self.channel()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn tails(&self) -> TailsClient<WithToken> {

@@ -258,14 +258,24 @@ fn make_breakable(servers: &mut [Processes]) -> Result<()> {
         .map_or(Ok(()), |server| server.in_data_directory(&small_disk))
 }
 
+/// The mount points in the text of /proc/self/mounts, each with the type of its file system.
+pub(crate) fn mounts(table: &str) -> Vec<(PathBuf, &str)> {
+    let entries = table.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(1);
+        Some((
+            PathBuf::from(fields.next()?.replace("\\040", " ")),
+            fields.next()?,
+        ))
+    });
+    entries.collect()
+}
+
 /// Removes the directory of a cluster whose machines are off. Volumes that were mounted in it are unmounted, never emptied.
 pub fn remove_directory(directory: &Path) -> Result<()> {
     let directory = directory.canonicalize()?;
     let mounts = || -> Result<Vec<PathBuf>> {
         let table = std::fs::read_to_string("/proc/self/mounts")?;
-        let points = table
-            .lines()
-            .filter_map(|line| Some(PathBuf::from(line.split(' ').nth(1)?.replace("\\040", " "))));
+        let points = mounts(&table).into_iter().map(|(point, _)| point);
         Ok(points.filter(|point| point.starts_with(&directory)).collect())
     };
     for point in mounts()?.iter().rev() {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::layout::Supervision;
+use crate::layout::{Supervision, mounts};
 use crate::machine::{Machine, Needs};
 use crate::network::{Holder, run_tool};
 use crate::process::Process;
@@ -62,6 +62,23 @@ impl Processes {
     pub fn in_data_directory(&self, script: &str) -> Result<()> {
         let script = format!("cd \"$0\" || exit; {script}");
         run_tool(self.command("sh").args(["-ec", &script]).arg(self.data())).context(script)
+    }
+
+    /// Unmounts each tmpfs below its data directory. Without root, they have ended with the processes that had their namespace.
+    fn lose_memory_volumes(&self) -> Result<()> {
+        let table = self
+            .command("cat")
+            .arg("/proc/self/mounts")
+            .stdout(Stdio::piped())
+            .output()?
+            .stdout;
+        let data = self.data();
+        for (point, kind) in mounts(&String::from_utf8_lossy(&table)).into_iter().rev() {
+            if kind == "tmpfs" && point.parent().is_some_and(|parent| parent.starts_with(&data)) {
+                run_tool(self.command("umount").arg("--lazy").arg(point))?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends a signal to its program alone.
@@ -151,7 +168,7 @@ impl Machine for Processes {
         Ok(())
     }
 
-    /// Nothing on it sees anything else go first. Its control groups go too, as with a reboot.
+    /// Nothing on it sees anything else go first. Its control groups and its volumes in memory go too, as with a reboot.
     fn power_off(&mut self) -> Result<()> {
         let mut groups = BTreeSet::new();
         for _ in 0..SWEEPS_MAX {
@@ -166,7 +183,7 @@ impl Machine for Processes {
             }
             groups.retain(|group| std::fs::remove_dir(group).is_err() && group.exists());
             if present.is_empty() && groups.is_empty() {
-                return Ok(());
+                return self.lose_memory_volumes();
             }
             // `Drop` calls this and cannot await. Only a parent can wait for a process, so this polls for the others.
             std::thread::sleep(SWEEP);

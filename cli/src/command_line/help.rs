@@ -9,7 +9,7 @@ const TASKS: &[(&str, &[&str])] = &[
     (
         "See what runs and what happened",
         &[
-            "status", "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
+            "status", "what-if", "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
         ],
     ),
     (

@@ -73,6 +73,8 @@ pub(crate) enum Verb {
     Annotate(verbs::label::Args),
     /// Say whether everything is all right
     Status(verbs::status::Args),
+    /// Say what would happen if nodes died
+    WhatIf(verbs::what_if::Args),
     /// Show objects
     Get(verbs::get::Args),
     /// Show one object in detail, with its events
@@ -213,6 +215,7 @@ impl Verb {
             Self::Backup(args) if args.needs_server() => ClusterUse::Read,
             Self::Servers(_)
             | Self::Status(_)
+            | Self::WhatIf(_)
             | Self::Get(_)
             | Self::Describe(_)
             | Self::Events(_)

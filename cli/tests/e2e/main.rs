@@ -30,6 +30,7 @@ mod durability;
 mod http_endpoint;
 mod jobs;
 mod kustomize;
+mod node_death;
 mod notifications;
 mod outages;
 mod output_gaps;

@@ -39,6 +39,11 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
                 annotations.remove("bosun.dev/schedule-since");
             }
+            // The leader keeps the port of its own Service current.
+            if name == r#"Service/"kubernetes""# {
+                stored["metadata"]["generation"] = opened["metadata"]["generation"].clone();
+                stored["spec"]["ports"][0]["targetPort"] = opened["spec"]["ports"][0]["targetPort"].clone();
+            }
             assert_contains(opened, &stored, &name);
         }
     }

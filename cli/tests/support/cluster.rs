@@ -100,7 +100,11 @@ impl Cluster {
 
     fn adopt(&mut self, mut server: Program, part: &str) {
         let told = server.until(part);
-        let address = told.trim().rsplit(' ').next().expect("the address in the line");
+        let address = told
+            .trim()
+            .rsplit([' ', '='])
+            .next()
+            .expect("the address in the line");
         address.clone_into(&mut self.address);
         self.server = Some(server);
     }

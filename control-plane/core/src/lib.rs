@@ -19,6 +19,7 @@ pub mod job_dependencies;
 pub mod job_records;
 pub mod json_path;
 pub mod kinds;
+pub mod load_balancers;
 pub mod maintenance_window;
 pub mod managed_fields;
 pub mod metrics;

@@ -1,5 +1,6 @@
 //! The address ranges of a cluster, the Services of its API and name server, and the choice of a free address or port.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::{Range, RangeInclusive};
 
@@ -10,7 +11,7 @@ use bosun_proto::network::{
     API_SERVICE, Ipv4Net, NODE_PREFIX_LENGTH, POD_CIDR_ANNOTATION, Ranges, SERVICE_CIDR_ANNOTATION,
     SETTINGS_NAMESPACE, overlap,
 };
-use bosun_proto::{Key, Kind, Object, Resource};
+use bosun_proto::{IntOrString, Key, Kind, Object, Resource};
 
 use crate::kinds::service::{DNS_SERVICE, DNS_SERVICE_FORMAT};
 use crate::state::{Snapshot, Write};
@@ -21,7 +22,7 @@ const POD_PREFIX_LENGTHS: RangeInclusive<u8> = 8..=NODE_PREFIX_LENGTH;
 /// From a million addresses to 16, which still include that of the name server.
 const SERVICE_PREFIX_LENGTHS: RangeInclusive<u8> = 12..=28;
 /// "This network", loopback, link-local, and multicast with the reserved range behind it. Source: RFC 6890 and RFC 5771.
-const SPECIAL_RANGES: [Ipv4Net; 4] = [
+pub(crate) const SPECIAL_RANGES: [Ipv4Net; 4] = [
     Ipv4Net::new_assert(Ipv4Addr::UNSPECIFIED, 8),
     Ipv4Net::new_assert(Ipv4Addr::new(127, 0, 0, 0), 8),
     Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16),
@@ -111,6 +112,9 @@ pub fn writes(snapshot: &Snapshot, ranges: Ranges, servers: &[SocketAddrV4]) -> 
         ports: vec![ServicePort {
             name: API_PORT_NAME.into(),
             port: 443,
+            target_port: servers
+                .first()
+                .map(|server| IntOrString::from(i32::from(server.port()))),
             ..ServicePort::default()
         }],
         ..ServiceSpec::default()
@@ -119,34 +123,38 @@ pub fn writes(snapshot: &Snapshot, ranges: Ranges, servers: &[SocketAddrV4]) -> 
         spec: Some(spec),
         ..Service::default()
     };
-    let subset = |server: &SocketAddrV4| EndpointSubset {
-        addresses: vec![EndpointAddress {
-            ip: server.ip().to_string(),
-            ..EndpointAddress::default()
-        }],
-        ports: vec![EndpointPort {
-            name: API_PORT_NAME.into(),
-            port: server.port().into(),
-            ..EndpointPort::default()
-        }],
-        not_ready_addresses: Vec::new(),
-    };
-    let subsets = servers
-        .iter()
-        .filter(|server| !server.ip().is_loopback())
-        .map(subset)
-        .collect();
     writes.extend(api_object(snapshot, service.into()));
     writes.extend(api_object(
         snapshot,
         Endpoints {
             metadata: None,
-            subsets,
+            subsets: subsets(servers),
         }
         .into(),
     ));
     writes.extend(dns_service(snapshot, ranges));
     writes
+}
+
+/// Servers with the same port share a subset, as in Kubernetes. Patroni reads only the first one.
+fn subsets(servers: &[SocketAddrV4]) -> Vec<EndpointSubset> {
+    let mut by_port: BTreeMap<u16, Vec<EndpointAddress>> = BTreeMap::new();
+    for server in servers.iter().filter(|server| !server.ip().is_loopback()) {
+        by_port.entry(server.port()).or_default().push(EndpointAddress {
+            ip: server.ip().to_string(),
+            ..EndpointAddress::default()
+        });
+    }
+    let subset = |(port, addresses): (u16, _)| EndpointSubset {
+        addresses,
+        ports: vec![EndpointPort {
+            name: API_PORT_NAME.into(),
+            port: port.into(),
+            ..EndpointPort::default()
+        }],
+        not_ready_addresses: Vec::new(),
+    };
+    by_port.into_iter().map(subset).collect()
 }
 
 /// Creates the Service of the name server, or restores everything but its metadata. A user's Service of that name stays.

@@ -16,6 +16,7 @@ use bosun_proto::api::images_server::ImagesServer;
 use bosun_proto::api::job_records_server::JobRecordsServer;
 use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
+use bosun_proto::api::previews_server::PreviewsServer;
 use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
 use bosun_proto::node::node_images_server::NodeImagesServer;
@@ -31,13 +32,15 @@ use tonic::service::Routes;
 use crate::api::authentication::Authenticator;
 use crate::api::forward::{Forwarder, Forwarding};
 use crate::api::grpc::{
-    CustomKindsService, ImagesService, JobRecordsService, ObjectsService, RetainedLogsService,
+    CustomKindsService, ImagesService, JobRecordsService, ObjectsService, PreviewsService,
+    RetainedLogsService,
 };
 use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
 use crate::api::pod_ports::PodConnector;
 use crate::api::pod_streams::PodStreams;
+use crate::api::previews::Previews;
 use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
 use crate::caller::deliver;
@@ -379,6 +382,7 @@ async fn routes(
         pod_connector,
         webhooks: Transport::new(replica, host, ports, config.webhooks.clone()),
         images: ImageTransfers::new(&agents),
+        previews: Previews::new(config.nodes),
     });
     let objects = sized!(ObjectsServer::new(ObjectsService(api.clone())));
     let cluster = Arc::new(cluster(replica, host, config, membership_loop));
@@ -417,6 +421,7 @@ async fn routes(
         .add_service(ContainerRunsServer::from_arc(runs))
         .add_service(CustomKindsServer::new(CustomKindsService(api.clone())))
         .add_service(JobRecordsServer::new(JobRecordsService(api.clone())))
+        .add_service(PreviewsServer::new(PreviewsService(api.clone())))
         .add_service(replica.raft().service())
         .add_service(health_service().await);
     reflection::add_to(&mut routes);

@@ -308,6 +308,9 @@ async fn grpc_lets_everybody_do_what_the_table_says() {
     let row = table["jobrecords.bosun.dev"];
     check(&callers, records, row, 'r', || call(records, &[])).await;
     seen.insert(records.to_owned());
+    let preview = "/bosun.api.v1.Previews/NodeLoss";
+    check(&callers, preview, table["pods"], 'r', || call(preview, &[])).await;
+    seen.insert(preview.to_owned());
     let upload = "/bosun.api.v1.Images/Upload";
     let row = table["loadedimages.bosun.dev/archive"];
     check(&callers, upload, row, 'w', || call(upload, &[])).await;

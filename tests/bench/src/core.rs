@@ -211,7 +211,7 @@ pub(crate) fn report(leader: &mut Leader, pods: &[Key], say: fn(Time) -> PodStat
     Ok(())
 }
 
-fn started(now: Time) -> PodStatus {
+pub(crate) fn started(now: Time) -> PodStatus {
     let running = ContainerStateRunning {
         started_at: Some(now),
     };

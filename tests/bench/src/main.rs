@@ -34,6 +34,7 @@ mod servers;
 mod shares;
 mod statistics;
 mod throughput;
+mod what_if;
 mod writes;
 
 use clap::{Parser, Subcommand};
@@ -109,6 +110,9 @@ enum What {
     Shares(shares::Settings),
     /// The queue in the core alone: what a Job costs among few and many, and how busy mixed sizes keep the nodes.
     Queue,
+    /// The preview of a node's death in the core alone, with 1,000 nodes and 30,000 pods.
+    #[command(name = "what-if")]
+    Preview,
     /// Up to thousands of nodes: their start, Jobs large and small, CronJobs that are due together, the death of the leader and of nodes.
     Scale(scale::Settings),
     /// Runs the agents of `scale`, which starts this by itself.
@@ -144,6 +148,7 @@ async fn main() -> anyhow::Result<()> {
         What::Network(settings) => network::measure(&settings),
         What::Core(settings) => core::measure(&settings),
         What::Shares(settings) => shares::measure(&settings),
+        What::Preview => what_if::measure(),
         What::Queue => queue::measure(),
         What::Scale(settings) => scale::measure(&settings).await,
         What::Agents(settings) => scale::agents::run(&settings).await,

@@ -47,6 +47,7 @@ const CORE: Layers = &[
         "stamp",
     ],
     &["access", "event", "network"],
+    &["load_balancers"],
     &["admission", "job_records", "problems"],
     &["token_secrets", "traces"],
 ];
@@ -106,6 +107,7 @@ const CONTROLLERS: Layers = &[
         "pod_changes",
         "pod_cidr",
         "resource_quota",
+        "spare_volumes",
         "ttl",
         "volume_holders",
         "volume_swap",
@@ -121,6 +123,8 @@ const CONTROLLERS: Layers = &[
         "taint_eviction",
     ],
     &["daemon_set", "stateful_set"],
+    &["table"],
+    &["what_if"],
 ];
 
 const RUNTIME: Layers = &[

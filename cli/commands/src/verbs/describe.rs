@@ -102,7 +102,22 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
 
 /// What belongs to an object: the pods of a Job, a ReplicaSet and its like, a node or a PersistentVolumeClaim, the ReplicaSets of a
 /// Deployment, the Jobs of a CronJob.
+/// Only the first ones are shown, so a node's running pods and a Job's failed pods come first.
 async fn owned(client: &Client, object: &Object) -> Result<Vec<Object>, ApiError> {
+    let mut owned = list_owned(client, object).await?;
+    let order = match object.kind() {
+        Kind::Node => [pod::phase::RUNNING, pod::phase::PENDING, pod::phase::FAILED],
+        Kind::Job => [pod::phase::FAILED, pod::phase::RUNNING, pod::phase::PENDING],
+        _ => return Ok(owned),
+    };
+    owned.sort_by_key(|found| {
+        let is_in = |phase: &&str| matches!(found, Object::Pod(found) if pod::status(found).phase == *phase);
+        order.iter().position(is_in).unwrap_or(order.len())
+    });
+    Ok(owned)
+}
+
+async fn list_owned(client: &Client, object: &Object) -> Result<Vec<Object>, ApiError> {
     match object.kind() {
         Kind::Job | Kind::ReplicaSet | Kind::ReplicationController | Kind::StatefulSet | Kind::DaemonSet => {
             controlled_by(client, object, Kind::Pod).await

@@ -63,7 +63,8 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
             result?;
         } else {
             bail!(
-                "not all pods of node \"{node}\" were gone after {} s; they go on ending, and it stays cordoned",
+                "not all pods of node \"{node}\" were gone after {} s; evicted pods go on ending, pods that a budget holds back \
+                 keep running, and the node stays cordoned",
                 args.timeout.as_secs()
             );
         }

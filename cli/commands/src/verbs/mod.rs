@@ -64,3 +64,4 @@ pub mod ui;
 pub mod version;
 pub mod volume;
 pub mod wait;
+pub mod what_if;

@@ -1,6 +1,7 @@
 //! Owns `bosun status`: whether everything is all right, on one screen. It asks for the same reports as the web page's overview.
 
 use super::servers::SILENT_MAX;
+use super::what_if;
 use crate::command_context::CommandContext;
 use crate::failure::AlreadyReported;
 use crate::output::age;
@@ -12,8 +13,10 @@ use bosun_core::daily_backups::DailyBackups;
 use bosun_core::kinds::node;
 use bosun_core::maintenance_window::MaintenanceWindow;
 use bosun_core::problems::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
+use bosun_proto::api::NodeLossRequest;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::NETWORK_CONDITION;
+use bosun_proto::previews_v1::NodeLossReport;
 use bosun_proto::{Kind, Time};
 use clap::Args as ClapArgs;
 use serde::{Deserialize, Serialize};
@@ -46,6 +49,8 @@ struct Status {
     nodes: Option<Nodes>,
     daily_backups: Option<DailyBackups>,
     maintenance_windows: Vec<MaintenanceWindow>,
+    /// Advice, which does not count as a problem. `None` if no server has computed it.
+    node_loss: Option<NodeLossReport>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -118,7 +123,13 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
     let servers: ServerReport = serde_json::from_value(client.document("/ui/servers?versions=true").await?)?;
     let report = problem_report(client, namespace).await?;
     let mut nodes = None;
+    let mut node_loss = None;
     if servers.has_leader {
+        let request = NodeLossRequest {
+            nodes: Vec::new(),
+            namespace: namespace.unwrap_or_default().to_owned(),
+        };
+        node_loss = client.node_loss(request).await.ok();
         match client.list_as::<Node>(Query::new(Kind::Node, "")).await {
             Err(error) if error.reason() == Some("Forbidden") => {}
             listed => nodes = Some(Nodes::count(&listed?, &report.items)),
@@ -134,6 +145,7 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
         nodes,
         daily_backups: report.daily_backups,
         maintenance_windows: report.maintenance_windows,
+        node_loss,
     })
 }
 
@@ -234,6 +246,21 @@ impl Status {
             lines.push(format!(
                 "Backups:  {}",
                 describe_backups(self.daily_backups.as_ref(), now)
+            ));
+        }
+        if let Some(report) = self
+            .node_loss
+            .as_ref()
+            .filter(|report| report.total_nodes > Some(0))
+        {
+            let details = if report.losses.is_empty() {
+                ""
+            } else {
+                "; see `bosun what-if`"
+            };
+            lines.push(format!(
+                "Failover: the cluster {}{details}",
+                what_if::summary(report)
             ));
         }
         for window in &self.maintenance_windows {

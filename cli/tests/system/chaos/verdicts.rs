@@ -2,8 +2,11 @@
 //!
 //! They share one cluster, because two would starve each other on a small machine.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
+use crate::cluster::Cluster;
 use crate::manifests::{cron_job, deployment, job, pod};
 use crate::needs;
 use crate::ordinary_user::start_without_root;
@@ -63,6 +66,25 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     assert_eq!(output.code, Some(1), "{output:#?}");
     let unmet = table.unmet(&output.stdout);
     assert!(unmet.is_empty(), "{}\n\n{}", unmet.join("\n"), output.stdout);
+}
+
+#[test]
+fn the_preview_agrees_with_chaos_about_what_can_move() {
+    let _running = super::RUNNING.lock();
+    let mut table = Table::new();
+    moves(&mut table);
+    let mut cluster = Cluster::not_started();
+    cluster.start_with("--nodes 3");
+    cluster.apply(table.manifests.join("\n---\n"));
+    cluster.ok("wait pods --all --for condition=PodScheduled");
+    let report: Value = serde_json::from_str(&cluster.ok("what-if -o json")).expect("JSON");
+    let losses = report["losses"].as_array().expect("losses").iter();
+    let effects = losses.flat_map(|loss| loss["effects"].as_array().expect("effects"));
+    let stuck: BTreeSet<&str> = effects.filter_map(|effect| effect["name"].as_str()).collect();
+    // Chaos calls an application untested if it came back only with its node.
+    let unmoved = table.expected.iter().filter(|(status, ..)| *status == "untested");
+    let unmoved = unmoved.filter_map(|(_, subject, _)| Some(subject.split_once('/')?.1));
+    assert_eq!(stuck, unmoved.collect(), "{report:#}");
 }
 
 fn workloads(table: &mut Table) {
@@ -205,7 +227,23 @@ fn waits(table: &mut Table) {
     let spec = &server("daemon", SLEEP)["spec"];
     let daemon = json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "daemon"},
         "spec": {"selector": spec["selector"], "template": spec["template"]}});
-    table.add(daemon, "held", "(a DaemonSet)");
+    table.add(daemon.clone(), "held", "(a DaemonSet)");
+    // The first one sets its memory up only once, although a power cut empties that.
+    for (name, guard, status, part) in [
+        ("memory", "! mkdir $MARK ||", "broken", "No such file"),
+        ("memory-ok", "", "held", ""),
+    ] {
+        let mut manifest = with(daemon.clone(), "metadata", "name", json!(name));
+        manifest["spec"]["selector"]["matchLabels"] = json!({"app": name});
+        manifest["spec"]["template"]["metadata"]["labels"] = json!({"app": name});
+        let container = |name, script: &str| json!([{"name": name, "command": ["sh", "-c", script], "volumeMounts": [{"name": "v", "mountPath": "/mnt"}]}]);
+        let pod = &mut manifest["spec"]["template"]["spec"];
+        pod["nodeSelector"] = json!({HOSTNAME: "node-1"});
+        pod["volumes"] = json!([{"name": "v", "emptyDir": {"medium": "Memory"}}]);
+        pod["initContainers"] = container("init", &format!("{guard} touch /mnt/password"));
+        pod["containers"] = container("main", &format!("cat /mnt/password && {SLEEP}"));
+        table.add(manifest, status, part);
+    }
     let policy = json!({"bosun.dev/on-node-loss": "wait"});
     table.add(
         with(

@@ -100,6 +100,33 @@ fn should_be_able_to_create_a_functioning_node_port_service() {
 }
 
 #[test]
+fn each_node_serves_the_address_of_another_load_balancer() {
+    let team = Team::new();
+    team.service("type: LoadBalancer, loadBalancerClass: example.com/other");
+    team.pods(&[("a", DOCKER), ("b", CONTAINERD)], "");
+    team.bosun("label pod b app-");
+    let status = r#"{"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.80"}]}}}"#;
+    team.lab.hub.run(&format!(
+        "curl --fail --noproxy '*' -X PATCH -H 'Content-Type: application/merge-patch+json' -d '{status}' \
+         http://127.0.0.1:7600/api/v1/namespaces/{}/services/web/status",
+        team.namespace
+    ));
+    for node in [PROCESS, DOCKER, CONTAINERD] {
+        team.lab
+            .hub
+            .run(&format!("ip route replace 198.51.100.80 via 192.0.2.1{node}"));
+        let visit = || {
+            team.lab
+                .hub
+                .within(|| get("198.51.100.80:80"))
+                .map_err(|error| error.to_string())
+        };
+        assert_eq!(eventually(visit), "a");
+    }
+    team.expect_answers("b", "198.51.100.80", "a");
+}
+
+#[test]
 fn the_external_policy_local_spares_pods_at_their_own_node() {
     let team = Team::new();
     team.service("type: NodePort, externalTrafficPolicy: Local");

@@ -33,47 +33,16 @@ pub mod queue;
 pub mod replica_set;
 mod resource_quota;
 mod revisions;
+mod spare_volumes;
 pub mod stateful_set;
+mod table;
 pub mod taint_eviction;
 pub mod ttl;
 mod volume_holders;
 pub mod volume_swap;
 pub mod waiting_limit;
 pub mod webhook_backends;
+pub mod what_if;
 
 pub use controller::Controller;
-
-/// All controllers.
-pub static CONTROLLERS: &[&dyn Controller] = &[
-    &attach_detach::AttachDetachController,
-    &autoscaler::AutoscalerController,
-    &backup_conversion::BackupConversionController,
-    &cron_job::CronJobController,
-    &daemon_set::DaemonSetController,
-    &deployment::DeploymentController,
-    &disruption_budget::DisruptionBudgetController,
-    &endpoints::EndpointsController,
-    &ephemeral_volumes::EphemeralVolumeController,
-    &garbage_collection::GarbageCollectionController,
-    &images::LoadedImageController,
-    &images::PrefetchController,
-    &images::PullSecretController,
-    &job::JobController,
-    &load_balancer::LoadBalancerController,
-    &namespace::NamespaceController,
-    &node_lifecycle::NodeLifecycleController,
-    &object_limit::FINISHED_PODS,
-    &notifications::NotificationController,
-    &persistent_volume::PersistentVolumeController,
-    &pod_cidr::PodCidrController,
-    &replica_set::REPLICA_SETS,
-    &replica_set::REPLICATION_CONTROLLERS,
-    &resource_quota::ResourceQuotaController,
-    &stateful_set::StatefulSetController,
-    &taint_eviction::TaintEvictionController,
-    &ttl::TtlController,
-    &volume_holders::VolumeHolderController,
-    &volume_swap::VolumeSwapController,
-    &webhook_backends::WebhookBackendController,
-    &object_limit::EVENTS,
-];
+pub use table::CONTROLLERS;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use bosun_core::kinds::service::{self, PORTS_ERROR};
 use bosun_core::kinds::{endpoint_slice, node};
+use bosun_core::load_balancers;
 use bosun_core::network::holder_name;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Allocation, Change, Snapshot};
 use bosun_proto::core_v1::{LoadBalancerIngress, Node, PortStatus, Service, ServicePort};
 use bosun_proto::meta_v1::Condition;
-use bosun_proto::network::{TUNNEL_PORT, protocol_number};
+use bosun_proto::network::{SETTINGS_NAMESPACE, TUNNEL_PORT, protocol_number};
 use bosun_proto::{Key, Object, Resource, Time};
 
 use crate::controller::Controller;
@@ -57,6 +58,7 @@ impl Controller for LoadBalancerController {
                     self.keys(snapshot)
                 }
             }
+            Object::Namespace(_) if change.key.name == SETTINGS_NAMESPACE => self.keys(snapshot),
             Object::EndpointSlice(slice) => Vec::from_iter(endpoint_slice::service_of(slice)),
             _ => Vec::new(),
         }
@@ -70,6 +72,14 @@ impl Controller for LoadBalancerController {
         else {
             return plan;
         };
+        if snapshot.is_load_balancer_off() {
+            plan.conclude(
+                snapshot,
+                &stored.clone().into(),
+                handed_over(snapshot, stored).into(),
+            );
+            return plan;
+        }
         let (mut ports, mut first_problem) = (Vec::new(), None);
         for port in &service::spec(stored).ports {
             let problem = problem(snapshot, stored, port);
@@ -115,6 +125,21 @@ impl Controller for LoadBalancerController {
         plan.conclude(snapshot, &stored.clone().into(), changed.into());
         plan
     }
+}
+
+/// The Service without what this controller has written, and with everything that another balancer has.
+fn handed_over(snapshot: &Snapshot, stored: &Service) -> Service {
+    let mut changed = stored.clone();
+    if let Some(status) = &mut changed.status {
+        status.conditions.retain(|found| found.r#type != PORTS_ERROR);
+        if let Some(balancer) = &mut status.load_balancer {
+            let is_own = |entry: &LoadBalancerIngress| {
+                !entry.ports.is_empty() && load_balancers::is_of_machine(snapshot, &entry.ip)
+            };
+            balancer.ingress.retain(|entry| !is_own(entry));
+        }
+    }
+    changed
 }
 
 /// Why the nodes cannot listen on a port.

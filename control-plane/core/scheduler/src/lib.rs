@@ -60,6 +60,7 @@ pub use batch::decisions::BATCH_PLANS_MAX;
 pub use batch::prefetch::prefetch_nodes;
 pub use data_placement::DataPlacement;
 pub use filters::selects;
+pub use pod_plans::PREEMPTED;
 pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
 pub use suitable_nodes::SuitableNodes;
 pub use triggers::{keys, touched_by};

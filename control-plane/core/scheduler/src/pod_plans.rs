@@ -17,6 +17,9 @@ use bosun_proto::{Object, Resource};
 use super::filters::Objection;
 use super::preemption;
 
+/// The reason of the Event about a pod that ends for another one. Source: Kubernetes.
+pub const PREEMPTED: &str = "Preempted";
+
 /// The message lists at most this many reasons, and counts the others.
 const REASONS_MAX: usize = 20;
 
@@ -126,7 +129,7 @@ pub(crate) fn preempt(plan: &mut Plan, pod: &Pod, node: &str, victims: &[&Arc<Po
         let write = disrupt(victim, reason::PREEMPTION, &message, None, now);
         plan.writes.extend(write);
         let text = format!("Ends on node {node}: {message}");
-        plan.warn(&victim.key(), &victim.metadata().uid, "Preempted", text);
+        plan.warn(&victim.key(), &victim.metadata().uid, PREEMPTED, text);
     }
 }
 

@@ -5,20 +5,21 @@
 //! tokens of a ServiceAccount or pod end with it, and an object that later has its name does not inherit them.
 
 use bosun_proto::authentication_v1::{BoundObjectReference, TokenRequestSpec};
-use bosun_proto::core_v1::{Pod, Secret, ServiceAccount};
+use bosun_proto::core_v1::{Namespace, Pod, Secret, ServiceAccount};
+use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Key, Kind, Resource, Time};
 use serde::{Deserialize, Serialize};
 
 use super::rbac::Subject;
 use crate::field_error::FieldError;
+pub use crate::kinds::namespace::TOKEN_AUDIENCE;
+use crate::kinds::namespace::TOKEN_ISSUER_ANNOTATION;
 use crate::kinds::pod;
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::Snapshot;
 
-/// The API of this cluster, as the audience of a token. Also the issuer of tokens without a public key.
-pub const TOKEN_AUDIENCE: &str = "https://bosun.internal";
-/// The issuer of tokens with a public key. Programs in pods find the key below this address.
+/// The default issuer of tokens with a public key. Programs in pods find the key below this address.
 pub const TOKEN_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 /// The audiences that the API accepts. As in Kubernetes, the issuer is one of them.
 pub const API_AUDIENCES: [&str; 2] = [TOKEN_AUDIENCE, TOKEN_ISSUER];
@@ -44,7 +45,7 @@ pub struct TokenClaims {
     /// When it was signed.
     #[serde(rename = "iat")]
     pub issued_at: i64,
-    /// [`TOKEN_ISSUER`], or [`TOKEN_AUDIENCE`] while the cluster has a server of 0.4.
+    /// See [`token_issuer`]; or [`TOKEN_AUDIENCE`] while the cluster has a server of 0.4.
     #[serde(rename = "iss")]
     pub issuer: String,
     /// The id of the token.
@@ -114,7 +115,7 @@ pub enum TokenError {
 impl TokenClaims {
     /// Whether the public key verifies the token. Otherwise the servers' shared key signs it.
     pub fn has_public_key(&self) -> bool {
-        self.issuer == TOKEN_ISSUER
+        self.issuer != TOKEN_AUDIENCE
     }
 
     pub(super) fn check_time(&self, now: Time) -> Result<(), TokenError> {
@@ -163,6 +164,13 @@ impl BoundObjects {
     }
 }
 
+/// The issuer of new tokens. The servers accept a token by its signature, so those of an earlier issuer stay valid.
+pub fn token_issuer(snapshot: &Snapshot) -> &str {
+    let settings = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE);
+    let chosen = settings.and_then(|settings| settings.metadata().annotations.get(TOKEN_ISSUER_ANNOTATION));
+    chosen.map_or(TOKEN_ISSUER, String::as_str)
+}
+
 /// The claims of a new token for a ServiceAccount.
 pub fn issue_token(
     snapshot: &Snapshot,
@@ -187,7 +195,7 @@ pub fn issue_token(
         None => (None, None),
     };
     let issuer = if snapshot.entry_format() >= PUBLIC_KEY_FORMAT {
-        TOKEN_ISSUER
+        token_issuer(snapshot)
     } else {
         TOKEN_AUDIENCE
     };

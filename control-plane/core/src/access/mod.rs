@@ -16,7 +16,7 @@ mod signed_token;
 pub(crate) use account_token::PUBLIC_KEY_FORMAT;
 pub use account_token::{
     API_AUDIENCES, BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TOKEN_ISSUER,
-    TokenClaims, TokenError, issue_token,
+    TokenClaims, TokenError, issue_token, token_issuer,
 };
 pub use agent_authorization::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};

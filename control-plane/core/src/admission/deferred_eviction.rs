@@ -20,7 +20,7 @@ const WAIT_SECONDS_MAX: i64 = 120;
 /// Keeps the grace period of the eviction until the deletion begins.
 const GRACE_ANNOTATION: &str = "bosun.dev/eviction-grace-seconds";
 
-/// Whether the pod is a ready backend, its Deployment allows surplus pods, and all ready pods of its ReplicaSet are on cordoned nodes.
+/// Whether the pod is a ready backend, it and its Deployment allow surplus pods, and all ready pods of its ReplicaSet are on cordoned nodes.
 pub(super) fn is_needed(snapshot: &Snapshot, evicted: &Pod) -> bool {
     let Some(set) = snapshot.controller::<ReplicaSet>(evicted.metadata()) else {
         return false;
@@ -34,6 +34,7 @@ pub(super) fn is_needed(snapshot: &Snapshot, evicted: &Pod) -> bool {
     let owner = snapshot.controller::<Deployment>(set.metadata());
     let mut siblings = snapshot.controlled_by::<Pod>(&set.metadata().uid);
     serves(evicted)
+        && !pod::is_single_copy(evicted)
         && owner.is_some_and(|owner| DeploymentBudget::of(deployment::spec(owner)).surge > 0)
         && snapshot.services_selecting(evicted).next().is_some()
         && siblings.all(|pod| !serves(pod) || is_cordoned(pod))

@@ -3,7 +3,7 @@
 
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{
-    Node, NodeLossPolicy, PersistentVolume, Pod, PodSpec, ReplicationController, Volume,
+    Namespace, Node, NodeLossPolicy, PersistentVolume, Pod, PodSpec, ReplicationController, Volume,
 };
 use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION, PAUSE, STOP, WAIT, is_fenced};
 use bosun_proto::volumes::claims_of;
@@ -38,7 +38,7 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
     };
     Some(NodeLossPolicy {
         action: action.to_owned(),
-        delay_seconds: DELAY.seconds(annotations),
+        delay_seconds: delay_seconds(snapshot, pod),
         pause_limit_seconds: if action == PAUSE {
             PAUSE_LIMIT.seconds(annotations)
         } else {
@@ -50,6 +50,24 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
             0
         },
     })
+}
+
+/// The pod's own delay, or else that of its namespace.
+fn delay_seconds(snapshot: &Snapshot, pod: &Pod) -> i32 {
+    let metadata = pod.metadata();
+    let namespace = snapshot.find::<Namespace>("", &metadata.namespace);
+    let default = namespace.filter(|_| !metadata.annotations.contains_key(DELAY.name));
+    DELAY.seconds(
+        &default
+            .map_or(metadata, |namespace| namespace.metadata())
+            .annotations,
+    )
+}
+
+/// Whether an operator has made the pod for one node. It may serve the storage of the others, which must not freeze with the servers away.
+fn belongs_to_node(snapshot: &Snapshot, pod: &Pod) -> bool {
+    let owner = controller_of(pod.metadata()).and_then(|owner| snapshot.by_uid(&owner.uid));
+    !pod::spec(pod).node_name.is_empty() && matches!(owner, Some(Object::CustomObject(_)))
 }
 
 /// Whether the pod is the single writer of a volume whose storage does not fence a lost node.
@@ -82,6 +100,8 @@ fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], no
         STOP
     } else if !node::can_pause(node, pod::spec(pod)) && !would_be_replaced(snapshot, pod) {
         // The node would kill it instead, and its work would be lost.
+        WAIT
+    } else if belongs_to_node(snapshot, pod) {
         WAIT
     } else {
         PAUSE

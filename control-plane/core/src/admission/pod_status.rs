@@ -18,6 +18,7 @@ use crate::kinds::pod::{
     ASSUMED_ENDS_FORMAT, assume_ends, disrupted_at, finished_at, is_active, is_finished, keep_since,
     lacks_ends, set_condition, status,
 };
+use crate::plan::Note;
 use crate::state::{Snapshot, Write};
 
 /// The writes for what an agent reports of a stored pod.
@@ -52,6 +53,29 @@ pub fn report(
         return Vec::new();
     }
     transition(snapshot, stored, pod, now)
+}
+
+/// The warning for a node that returns with a pod that had succeeded, although the servers have given the pod up.
+pub fn success_after_loss(snapshot: &Snapshot, stored: &Pod, reported: &PodStatus) -> Option<Note> {
+    if reported.phase != kinds::pod::phase::SUCCEEDED || !kinds::pod::is_lost(stored) {
+        return None;
+    }
+    let owner = snapshot.controller::<Job>(stored.metadata());
+    let (about, metadata) = owner.map_or((stored.key(), stored.metadata()), |job| {
+        (job.key(), job.metadata())
+    });
+    Some(Note {
+        about,
+        uid: metadata.uid.clone(),
+        reason: "FinishedOnLostNode".to_owned(),
+        message: format!(
+            "pod {} had finished its work on node {} while that node was silent, so any replacement repeats the work",
+            stored.metadata().name,
+            kinds::pod::spec(stored).node_name
+        ),
+        warning: true,
+        failed_pod: None,
+    })
 }
 
 /// The writes that change the stored pod `old` into `pod`: a replacement, or a removal when nothing delays it any

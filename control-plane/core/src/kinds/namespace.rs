@@ -7,6 +7,7 @@ use bosun_proto::core_v1::{Namespace, NamespaceSpec, NamespaceStatus};
 use bosun_proto::network::{POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, SETTINGS_NAMESPACE};
 use bosun_proto::scalars::Time;
 
+use super::pod::node_loss_times::DELAY;
 use super::{Column, Rules, age, metadata, pod_security};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
@@ -31,6 +32,12 @@ pub const BACKUP_KEY_ANNOTATION: &str = "bosun.dev/backup-key-id";
 pub const BACKUP_DESTINATION_ANNOTATION: &str = "bosun.dev/backups-to";
 /// The annotation of the settings' namespace that makes the cluster a rehearsal. It lists the namespaces whose pods may start.
 pub(crate) const REHEARSAL_ANNOTATION: &str = "bosun.dev/rehearsal";
+/// The annotation of the settings' namespace whose value `off` leaves LoadBalancers without a class to another program.
+pub const LOAD_BALANCER_ANNOTATION: &str = "bosun.dev/load-balancer";
+/// The annotation of the settings' namespace with the issuer of new tokens.
+pub(crate) const TOKEN_ISSUER_ANNOTATION: &str = "bosun.dev/token-issuer";
+/// The API of this cluster, as the audience of a token. Also the issuer of tokens without a public key.
+pub const TOKEN_AUDIENCE: &str = "https://bosun.internal";
 /// The highest weight.
 const WEIGHT_MAX: u16 = 1_000;
 
@@ -83,7 +90,10 @@ impl Rules for Namespace {
     fn validate(&self) -> Vec<FieldError> {
         Check::collect(|check| {
             pod_security::check_labels(check, &self.metadata().labels);
-            check_priority_scope(check, self);
+            check_settings(check, self);
+            check.at("metadata.annotations", |check| {
+                DELAY.check(check, &self.metadata().annotations);
+            });
             if self.metadata().annotations.contains_key(WEIGHT_ANNOTATION) && weight(self).is_none() {
                 check.invalid(
                     &format!("metadata.annotations[{WEIGHT_ANNOTATION}]"),
@@ -129,19 +139,40 @@ impl Rules for Namespace {
     }
 }
 
-fn check_priority_scope(check: &mut Check, namespace: &Namespace) {
-    let Some(scope) = namespace.metadata().annotations.get(PRIORITY_SCOPE_ANNOTATION) else {
-        return;
-    };
-    let field = format!("metadata.annotations[{PRIORITY_SCOPE_ANNOTATION}]");
-    if namespace.metadata().name == SETTINGS_NAMESPACE {
-        check.one_of(&field, scope, &["namespace", "cluster"]);
-    } else {
-        check.forbidden(
-            &field,
-            format!("is a setting of the whole cluster: put it on {SETTINGS_NAMESPACE}"),
-        );
+fn check_settings(check: &mut Check, namespace: &Namespace) {
+    let metadata = namespace.metadata();
+    for name in [
+        PRIORITY_SCOPE_ANNOTATION,
+        LOAD_BALANCER_ANNOTATION,
+        TOKEN_ISSUER_ANNOTATION,
+    ] {
+        let Some(value) = metadata.annotations.get(name) else {
+            continue;
+        };
+        let field = format!("metadata.annotations[{name}]");
+        match name {
+            _ if metadata.name != SETTINGS_NAMESPACE => check.forbidden(
+                &field,
+                format!("is a setting of the whole cluster: put it on {SETTINGS_NAMESPACE}"),
+            ),
+            PRIORITY_SCOPE_ANNOTATION => check.one_of(&field, value, &["namespace", "cluster"]),
+            LOAD_BALANCER_ANNOTATION => check.one_of(&field, value, &["on", "off"]),
+            _ if is_issuer(value) => {}
+            _ => check.invalid(
+                &field,
+                "must be an https URL without a query, such as https://oidc.example.com/bosun",
+            ),
+        }
     }
+}
+
+/// Source: OpenID Connect Discovery. [`TOKEN_AUDIENCE`] marks the tokens without a public key.
+fn is_issuer(text: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"?#".contains(&byte);
+    let rest = text
+        .strip_prefix("https://")
+        .filter(|rest| !rest.is_empty() && !rest.starts_with('/'));
+    text != TOKEN_AUDIENCE && rest.is_some_and(|rest| rest.bytes().all(is_plain))
 }
 
 /// The annotations that only the leader writes.

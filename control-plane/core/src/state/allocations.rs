@@ -13,7 +13,11 @@ use imbl::OrdSet;
 
 use super::snapshot::{Snapshot, first_key};
 use super::write::Reason;
+use crate::kinds::namespace::LOAD_BALANCER_ANNOTATION;
 use crate::kinds::{node, pod, service};
+
+/// The first format of entries whose readers all obey [`LOAD_BALANCER_ANNOTATION`].
+const BALANCER_SWITCH_FORMAT: u32 = 9;
 
 /// Something that only one object may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +112,16 @@ pub(super) fn check(state: &Snapshot, object: &Object) -> Result<(), Reason> {
                 Allocation::Port(..) | Allocation::PodCidr(_) => false,
             };
             let (old, new) = (Allocation::of(state.stored(object)), Allocation::of(Some(object)));
-            let mut wanted = new.difference(&old).copied();
+            // Another balancer has an address for each Service, so the ports in their status may be the same.
+            let is_foreign = |wanted: &Allocation| match (wanted, object) {
+                (Allocation::Port(number, _), Object::Service(found)) if state.is_load_balancer_off() => {
+                    let spec = service::spec(found);
+                    spec.health_check_node_port != *number
+                        && spec.ports.iter().all(|port| port.node_port != *number)
+                }
+                _ => false,
+            };
+            let mut wanted = new.difference(&old).copied().filter(|wanted| !is_foreign(wanted));
             let taken = wanted
                 .find(|wanted| is_outside(*wanted) || state.other_holder(*wanted, &object.key()).is_some());
             taken.map(|taken| taken.to_string())
@@ -119,6 +132,14 @@ pub(super) fn check(state: &Snapshot, object: &Object) -> Result<(), Reason> {
 }
 
 impl Snapshot {
+    /// Whether LoadBalancers without a class are left to another program.
+    pub fn is_load_balancer_off(&self) -> bool {
+        let settings = self.find::<Namespace>("", SETTINGS_NAMESPACE);
+        let choice =
+            settings.and_then(|settings| settings.metadata().annotations.get(LOAD_BALANCER_ANNOTATION));
+        self.entry_format() >= BALANCER_SWITCH_FORMAT && choice.is_some_and(|choice| choice == "off")
+    }
+
     /// The address ranges of the cluster; `None` until a leader has recorded them.
     pub fn ranges(&self) -> Option<Ranges> {
         Ranges::of(self.find::<Namespace>("", SETTINGS_NAMESPACE)?)

@@ -45,7 +45,7 @@ impl WantedPods {
                 (replication_controller::spec(set).replicas.unwrap_or(1), true)
             }
             Object::StatefulSet(set) => (stateful_set::spec(set).replicas.unwrap_or(1), true),
-            Object::DaemonSet(set) => (daemon_set::status(set).desired_number_scheduled, false),
+            Object::DaemonSet(set) => (daemon_set::status(set).desired_number_scheduled, true),
             _ => (0, false),
         };
         let Ok(count @ 1..) = usize::try_from(count) else {

@@ -34,6 +34,8 @@ const WITHOUT_DATA: &str = "If the claim has a backup, use `bosun volume restore
 const WITHOUT_NODE: &str = "If the machine is lost, make sure that it is off, say so with `bosun declare-off`, and use `bosun volume \
                             restore`. To go on without the data instead, delete the claim and its pods, and create the claim again.";
 
+const NO_FREE_STORAGE: &str = "node(s) did not have enough free storage";
+
 /// The claims of a pod, and the volumes that they have or can get.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PodVolumes {
@@ -328,7 +330,7 @@ impl PodVolumes {
             };
             bytes = bytes.saturating_add(persistent_volume_claim::requested_bytes(&open.claim));
             if bytes > disk_bytes(node) {
-                return Err("node(s) did not have enough free storage");
+                return Err(NO_FREE_STORAGE);
             }
             supplies.push(Supply::New(class));
         }
@@ -348,6 +350,15 @@ impl PodVolumes {
             volume: volume.map(AsRef::as_ref),
         });
         claims.collect()
+    }
+
+    /// How many bytes this node lacks for the pod's new volumes; `None` unless that is why it will not do.
+    pub fn missing_bytes(&self, node: &Node) -> Option<i64> {
+        let taken = self.taken.get(&node.metadata().name).copied().unwrap_or(0);
+        let new = self.open.iter().filter(|open| open.class.is_some());
+        let requested = new.map(|open| persistent_volume_claim::requested_bytes(&open.claim));
+        let is_short = self.problem.is_none() && self.supplies(node).err() == Some(NO_FREE_STORAGE);
+        is_short.then(|| requested.fold(taken, i64::saturating_add) - disk_bytes(node))
     }
 
     /// The bytes of the volumes that are created if the pod runs on this node.

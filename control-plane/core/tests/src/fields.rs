@@ -295,6 +295,13 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "spare-volume-controller",
+        creates: &[],
+        removes: Some(&[Kind::PersistentVolumeClaim]),
+        changes: &[(Some(Kind::PersistentVolumeClaim), ENDING)],
+        counts: false,
+    },
+    Rights {
         component: "backup-conversion-controller",
         creates: &[],
         removes: Some(&[]),

@@ -19,6 +19,7 @@ mod job_examples_tests;
 mod job_records_tests;
 mod leader;
 mod limits_tests;
+mod load_balancer_tests;
 mod long_run_tests;
 #[path = "../../src/test_manifests.rs"]
 mod manifests;
@@ -40,6 +41,7 @@ mod simulation;
 mod state;
 mod steps;
 mod traces_tests;
+mod what_if;
 mod workload;
 
 use fixture::Fixture;

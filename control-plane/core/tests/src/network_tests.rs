@@ -219,6 +219,20 @@ fn nodes_with_a_key_get_a_part_of_the_range() {
 }
 
 #[test]
+fn the_parts_of_the_range_count_upwards_also_for_many_nodes_at_once() {
+    let mut fixture = Fixture::default();
+    for number in 0..70 {
+        join(&mut fixture, &format!("n{number:02}"), Some("key"));
+    }
+    fixture.record_ranges(Ranges::DEFAULT);
+    assert_eq!(
+        node::spec(&join(&mut fixture, "z", Some("key"))).pod_cidr,
+        "10.192.70.0/24"
+    );
+    assert_eq!(node::spec(&fixture.get("n41")).pod_cidr, "10.192.41.0/24");
+}
+
+#[test]
 fn the_condition_of_the_network_follows_the_agent() {
     let mut fixture = Fixture::default();
     join(&mut fixture, "a", Some("key"));
@@ -293,6 +307,20 @@ fn should_have_endpoints_and_endpoint_slices_pointing_to_api_server() {
     fixture.stamp(|stamp| stamp.complete_plan(&mut plan, &snapshot));
     fixture.execute(plan.writes).unwrap();
     assert_eq!(backends(&mut fixture, "kubernetes").len(), 2);
+    assert_eq!(
+        fixture
+            .get::<bosun_proto::core_v1::Endpoints>("kubernetes")
+            .subsets
+            .len(),
+        1
+    );
+    assert_eq!(
+        fixture
+            .get::<bosun_proto::discovery_v1::EndpointSlice>("kubernetes")
+            .endpoints
+            .len(),
+        2
+    );
     assert_eq!(writes(&fixture.snapshot(), Ranges::DEFAULT, &servers), []);
 }
 

@@ -23,6 +23,7 @@ pub(crate) mod object_operations;
 pub(crate) mod operations;
 pub(crate) mod pod_ports;
 pub(crate) mod pod_streams;
+pub(crate) mod previews;
 mod protocol;
 mod requested_pod;
 pub(crate) mod rest;

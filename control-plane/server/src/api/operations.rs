@@ -21,6 +21,7 @@ use super::list::Selection;
 use super::logs::{Chunks, Logs};
 use super::pod_ports::PodConnector;
 use super::pod_streams::{InputEnd, PodStreams, StreamKind};
+use super::previews::Previews;
 use super::requested_pod::pod_key;
 use super::watch::Watch;
 use crate::audit::AuditedRequest;
@@ -42,6 +43,7 @@ pub(crate) struct Parts {
     pub(crate) pod_connector: PodConnector,
     pub(crate) webhooks: Transport,
     pub(crate) images: ImageTransfers,
+    pub(crate) previews: Previews,
 }
 
 /// The operations of this server. They can only be reached for a request that was decided. Cheap to clone.
@@ -145,6 +147,10 @@ impl Operations {
 
     pub(super) fn requester(&self) -> &Requester {
         &self.requester
+    }
+
+    pub(super) fn previews(&self) -> &Previews {
+        &self.parts.previews
     }
 
     pub(super) fn webhooks(&self) -> &Transport {

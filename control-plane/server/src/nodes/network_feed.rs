@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bosun_core::kinds::service::DNS_SERVICE;
+use bosun_core::kinds::node;
+use bosun_core::kinds::service::{self, DNS_SERVICE};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::{Namespace, Node, Service};
 use bosun_proto::network::{
@@ -39,6 +40,23 @@ pub(super) struct NetworkFeed {
     engine_nodes: BTreeSet<Key>,
     /// The objects whose records may be out of date. `None` stands for all.
     outdated: Option<BTreeSet<Key>>,
+    /// Something has changed that decides which addresses of LoadBalancers the nodes serve.
+    are_balancers_outdated: bool,
+}
+
+/// Whether the settings, or the addresses of nodes or servers, may have changed.
+fn concerns_balancers(change: &Change) -> bool {
+    let key = &change.key;
+    match key.kind {
+        Kind::Node => {
+            let [old, new] = [&change.old, &change.new]
+                .map(|version| Some(&node::status(Node::from_object(version.as_ref()?)?).addresses));
+            old != new
+        }
+        Kind::Namespace => key.name == SETTINGS_NAMESPACE,
+        Kind::Endpoints => (&*key.namespace, &*key.name) == API_SERVICE,
+        _ => false,
+    }
 }
 
 impl NetworkFeed {
@@ -47,6 +65,7 @@ impl NetworkFeed {
         let Some(outdated) = &mut self.outdated else {
             return;
         };
+        self.are_balancers_outdated |= concerns_balancers(change);
         match change.key.kind {
             Kind::EndpointSlice => {
                 let slices = change.old.iter().chain(&change.new);
@@ -78,6 +97,14 @@ impl NetworkFeed {
             .outdated
             .replace(BTreeSet::new())
             .unwrap_or_else(|| all(&[Kind::Node]));
+        if std::mem::take(&mut self.are_balancers_outdated) {
+            let services = snapshot.all::<Service>(None);
+            outdated.extend(
+                services
+                    .filter(|found| !service::ingress(found).is_empty())
+                    .map(|found| found.key()),
+            );
+        }
         if had_gap {
             self.engine_nodes.clear();
         } else if outdated.is_empty() {

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bosun_core::kinds::node::runs_processes;
 use bosun_core::kinds::pod;
+use bosun_core::load_balancers;
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod, Service};
 use bosun_proto::discovery_v1::{Endpoint, EndpointSlice};
@@ -78,7 +79,7 @@ fn service(snapshot: &Snapshot, service: &Service) -> Option<NetworkService> {
         .status
         .as_ref()
         .and_then(|status| status.load_balancer.as_ref());
-    let is_balanced = spec.r#type == "LoadBalancer" && spec.load_balancer_class.is_none();
+    let is_balanced = load_balancers::is_built_in(snapshot, service);
     let ingress = balancer
         .and_then(|balancer| balancer.ingress.first())
         .filter(|_| is_balanced);
@@ -122,6 +123,7 @@ fn service(snapshot: &Snapshot, service: &Service) -> Option<NetworkService> {
             Some(ranges) => ranges.split(',').map(str::to_owned).collect(),
             None => spec.load_balancer_source_ranges.clone(),
         };
+    let foreign = load_balancers::foreign_addresses(snapshot, service);
     Some(NetworkService {
         namespace: metadata.namespace.clone(),
         name: metadata.name.clone(),
@@ -137,6 +139,7 @@ fn service(snapshot: &Snapshot, service: &Service) -> Option<NetworkService> {
         internal_local: spec.internal_traffic_policy.as_deref() == Some("Local"),
         external_local: spec.external_traffic_policy == "Local",
         source_ranges,
+        balancer_addresses: foreign.into_iter().map(Ipv4Addr::to_bits).collect(),
     })
 }
 

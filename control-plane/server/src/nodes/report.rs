@@ -110,7 +110,8 @@ async fn process_pod(
             return (Vec::new(), (Some(report.uid.clone()), None));
         };
         let status = report.status.clone().unwrap_or_default();
-        let warning = node_pressure::success_during_shutdown(snapshot, stored, &status, conditions);
+        let warning = node_pressure::success_during_shutdown(snapshot, stored, &status, conditions)
+            .or_else(|| pod_status::success_after_loss(snapshot, stored, &status));
         let writes = pod_status::report(snapshot, stored, status, report.stopped, replica.now());
         (writes, (None, warning))
     };

@@ -23,7 +23,7 @@ macro_rules! files {
 
 const FILES: &[File] = files!(
     "actions.js" "api.js" "attention.js" "changes.js" "charts.js" "claims.js" "cron.js" "cronjob.js" "custom.js" "deployments.js" "dom.js" "drain.js"
-    "events.js" "exec.js" "format.js" "grid.js" "history.js" "icon.svg" "index.html" "jobs.js" "keys.js" "live.js" "load.js" "log.js" "main.js"
+    "events.js" "exec.js" "format.js" "grid.js" "history.js" "icon.svg" "index.html" "jobs.js" "keys.js" "live.js" "load.js" "log.js" "loss.js" "main.js"
     "manifest.js" "namespace.js" "night.js" "nodes.js" "one.js" "overview.js" "parts.js" "pipeline.js" "pods.js" "problems.js" "queue.js"
     "replicasets.js" "resources.js" "retry.js"
     "revisions.js" "rights.js" "runs.js" "screen.js" "services.js" "sets.js" "shell.js" "state.js" "steps.js" "style.css"

@@ -189,3 +189,27 @@ interface Column<Row> {
 
 /** What `render` in dom.js can show: descriptions, text, lists of them, or nothing. */
 type View = unknown;
+
+/** What the death of nodes does to one object. */
+interface NodeLossEffect {
+  kind: string;
+  namespace?: string;
+  name?: string;
+  outcome: string;
+  survives: boolean;
+  message: string;
+  seconds?: number;
+}
+
+interface NodeLoss {
+  nodes: string[];
+  effects?: NodeLossEffect[];
+  omittedEffects?: number;
+  assumptions?: string[];
+}
+
+interface NodeLossReport {
+  losses?: NodeLoss[];
+  checkedNodes: number;
+  totalNodes: number;
+}

@@ -31,6 +31,7 @@ mod quotas;
 mod replicas;
 mod rest;
 mod reviews;
+mod sandboxes;
 mod scaling;
 mod slow_leader;
 mod starvation;
@@ -62,6 +63,7 @@ type Check = fn(&Evidence, &Notes) -> Result<(), String>;
 const ALL: &[(&str, Check)] = &[
     ("no late write reaches shared storage", late_writes::check),
     ("no fenced pod in two copies", copies::check),
+    ("init containers run again after a power cut", sandboxes::check),
     ("data goes only after its claim", volume_data::check),
     ("a volume is on one node", volume_nodes::check),
     ("a claim has one volume at a time", claim_users::check),

@@ -252,6 +252,9 @@ pub(crate) fn stateful_set_with_claims(name: &str, replicas: u64) -> Object {
 
 fn stateful_set_manifest(name: &str, replicas: u64) -> Value {
     let member = json!({"name": MEMBER, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}});
+    let mut template = template(name, "Always", &json!(["serve"]), &json!([member]));
+    template["spec"]["initContainers"] =
+        json!([{"name": "prepare", "image": "played", "command": ["work", "20", "0"]}]);
     json!({
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
@@ -259,7 +262,7 @@ fn stateful_set_manifest(name: &str, replicas: u64) -> Value {
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": {APP: name}},
-            "template": template(name, "Always", &json!(["serve"]), &json!([member])),
+            "template": template,
         },
     })
 }

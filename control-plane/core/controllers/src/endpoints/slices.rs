@@ -8,6 +8,7 @@ use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::{Endpoints, Service};
 use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::network::API_SERVICE;
 use bosun_proto::{Key, Resource, SharedTexts};
 
 use super::backends::{Group, identity};
@@ -44,8 +45,23 @@ pub(super) fn of_service(
 
 /// The writes that mirror Endpoints.
 pub(super) fn of_endpoints(snapshot: &Snapshot, endpoints: &Endpoints, groups: Vec<Group>) -> Vec<Write> {
-    let stored = managed(snapshot, &endpoints.key());
+    let key = endpoints.key();
     let metadata = metadata(endpoints, endpoints.metadata().labels.clone(), MIRRORED);
+    let is_of_api = (&*key.namespace, &*key.name) == API_SERVICE;
+    if is_of_api
+        && snapshot
+            .find::<EndpointSlice>(&key.namespace, &key.name)
+            .is_none()
+    {
+        // Programs get the slice of the API by the name of its Service. Source: Kubernetes.
+        let mut writes = writes(&[], distributed(&[], groups), &metadata);
+        if let Some(Write::Create(first)) = writes.first_mut() {
+            first.metadata_mut().name = key.name.to_string();
+            first.metadata_mut().generate_name.clear();
+        }
+        return [removal(snapshot, &key), writes].concat();
+    }
+    let stored = managed(snapshot, &key);
     writes(&stored, distributed(&stored, groups), &metadata)
 }
 

@@ -99,9 +99,11 @@ impl<'a> JobContext<'a> {
 
     /// The pods that are being deleted, and whose replacements have to wait until they have ended.
     pub(super) fn not_yet_replaced(&self) -> impl Iterator<Item = &'a Pod> {
-        let waits_for_all = !job::replaces_ending_pods(self.job);
+        let waits_for_all = !job::replaces_ending_pods(self.job)
+            || (!self.terminating.is_empty() && super::predecessors::runs_alone(self.snapshot, self.job));
         let terminating = self.terminating.iter().map(|pod| &***pod);
-        terminating.filter(move |pod| waits_for_all || pod::is_ending_unconfirmed(pod))
+        terminating
+            .filter(move |pod| waits_for_all || pod::is_ending_unconfirmed(pod) || pod::is_single_copy(pod))
     }
 
     /// A plan to add to, and to close with [`JobContext::close`].

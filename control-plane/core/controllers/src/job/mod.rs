@@ -20,6 +20,7 @@ mod lost_pods;
 mod new_pods;
 mod pipeline_step;
 mod pod_deletion;
+mod predecessors;
 mod quota;
 mod result;
 mod running;
@@ -101,6 +102,7 @@ impl Controller for JobController {
                 keys.dedup();
                 keys.extend(start_after::touched_by_pod(snapshot, old, new));
                 keys.extend(pipeline_step::touched_by_pod(snapshot, old, new));
+                keys.extend(predecessors::touched_by_pod(snapshot, old, new));
                 // The pod is a key of its own, so no other pods have to be searched.
                 keys.extend(
                     new.filter(|pod| uncounted_pods::is_abandoned(snapshot, pod))

@@ -11,8 +11,8 @@ use prost::Message;
 use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
 use super::{
-    NAME, NEW_PODS_PER_PLAN, PODS_PER_PLAN, backoff, gang_restart, indexes, lost_pods, new_pods, quota,
-    result, start_after, start_deadline,
+    NAME, NEW_PODS_PER_PLAN, PODS_PER_PLAN, backoff, gang_restart, indexes, lost_pods, new_pods,
+    predecessors, quota, result, start_after, start_deadline,
 };
 use crate::pod_names::{self, NewNames};
 use crate::waiting_limit;
@@ -32,7 +32,7 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
         start(context, &mut draft);
         let surplus = pod_deletion::surplus(context, wanted(context));
         if surplus.is_empty() {
-            if !gang_restart::holds_back(context, &mut draft) {
+            if !awaits_deleted_run(context, &mut draft) && !gang_restart::holds_back(context, &mut draft) {
                 add(context, &mut draft);
             }
         } else {
@@ -55,6 +55,24 @@ pub(super) fn update_counts(context: &JobContext<'_>) -> Plan {
     let mut draft = context.draft();
     quota::stop_waiting(&mut draft.status);
     context.close(draft)
+}
+
+fn awaits_deleted_run(context: &JobContext<'_>, draft: &mut Draft) -> bool {
+    let Some(earlier) = predecessors::of_deleted_run(context) else {
+        return false;
+    };
+    let message = format!(
+        "the Job waits until pod {} of a deleted run has ended, because its concurrencyPolicy allows only one run",
+        earlier.metadata().name
+    );
+    draft.plan.note(
+        &context.key(),
+        &context.job.metadata().uid,
+        "WaitingForEarlierRun",
+        message,
+    );
+    draft.plan.drop_last_note_if_recorded(context.snapshot, NAME);
+    true
 }
 
 fn suspend(context: &JobContext<'_>, draft: &mut Draft) {

@@ -232,6 +232,7 @@ pub(super) fn headline(problem: &Problem) -> String {
     let (kind, namespace, name) = (&problem.kind, &problem.namespace, &problem.name);
     let slash = if namespace.is_empty() { "" } else { "/" };
     if let Some((during, after)) = OutageKind::of(problem).map(OutageKind::words) {
+        let after = if problem.deleted { "was deleted" } else { after };
         let words = if problem.end_time.is_none() { during } else { after };
         return match kind.as_str() {
             // The namespace of the settings stands for the cluster.

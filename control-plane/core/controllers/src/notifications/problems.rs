@@ -118,6 +118,7 @@ pub(super) fn new_problem(
         untold_since: Some(now),
         told_time: None,
         last_line: None,
+        deleted: false,
     }
 }
 

@@ -47,7 +47,9 @@ fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
     let owner = owner.and_then(|key| snapshot.find_key::<Deployment>(&key));
     let strategy = owner.and_then(|owner| deployment::spec(owner).strategy.as_ref());
     let recreates = strategy.is_some_and(|strategy| strategy.r#type == deployment::RECREATE);
-    pod::is_ending_unconfirmed(pod) || (recreates && claims_of(pod).any(|claim| !claim.is_ephemeral))
+    pod::is_ending_unconfirmed(pod)
+        || pod::is_single_copy(pod)
+        || (recreates && claims_of(pod).any(|claim| !claim.is_ephemeral))
 }
 
 struct ReplicaSetDecision<'a, O> {

@@ -1,18 +1,20 @@
 //! Keeps room for the replacements of lost pods that are not created yet. The end of a pod wakes the scheduler and the pod's controller at
 //! once, and a gang may have to back off first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_core::admission::pod_template;
-use bosun_core::kinds::pod;
 use bosun_core::kinds::stateful_set::{self, identity};
+use bosun_core::kinds::{named_node, pod};
 use bosun_core::state::{Shortfall, Snapshot};
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Kind, Object, Time};
+use bosun_proto::{Kind, Name, Object, Time};
 
 use super::Batch;
 use super::outlook::Planned;
 use super::trial::Assignment;
+use crate::filters::selects;
 use crate::standing::Standing;
 
 /// A pod for each replacement that its controller may create. These pods are never stored.
@@ -39,6 +41,9 @@ fn of_owner(snapshot: &Snapshot, loss: &Shortfall<'_>) -> Option<Vec<Arc<Pod>>> 
     if is_part_of_gang || !pod::needs_node(&sample) {
         return None;
     }
+    if loss.owner.kind() == Kind::DaemonSet {
+        return (count > 0).then(|| on_vacant_nodes(snapshot, &owner.uid, &sample));
+    }
     let Object::StatefulSet(set) = loss.owner else {
         return Some(vec![sample; count]);
     };
@@ -59,6 +64,30 @@ fn of_owner(snapshot: &Snapshot, loss: &Shortfall<'_>) -> Option<Vec<Arc<Pod>>> 
         Arc::new(pod)
     };
     Some(vacant.take(count).map(with_claims).collect())
+}
+
+/// A pod for each node that the DaemonSet selects, and on which it has none. The scheduler's filters leave out the tainted nodes.
+fn on_vacant_nodes(snapshot: &Snapshot, uid: &str, sample: &Pod) -> Vec<Arc<Pod>> {
+    let pods = snapshot
+        .open_pods_of(uid)
+        .filter(|found| !pod::is_finished(found));
+    let served: BTreeSet<&str> = pods
+        .filter_map(|found| named_node::of_pod(pod::spec(found)))
+        .collect();
+    let spec = pod::spec(sample);
+    let affinity = spec
+        .affinity
+        .as_ref()
+        .and_then(|affinity| affinity.node_affinity.as_ref());
+    let vacant = snapshot.node_offers().filter(|(name, offer)| {
+        !served.contains(name.as_str()) && selects(&spec.node_selector, affinity, &offer.node)
+    });
+    let for_node = |(name, _): (&Name, _)| {
+        let mut placeholder = sample.clone();
+        named_node::choose(placeholder.spec.get_or_insert_default(), name);
+        Arc::new(placeholder)
+    };
+    vacant.map(for_node).collect()
 }
 
 impl<'a> Batch<'a> {

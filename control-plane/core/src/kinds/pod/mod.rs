@@ -267,6 +267,16 @@ pub fn is_ending_unconfirmed(pod: &Pod) -> bool {
     is_terminating(pod) && !is_finished(pod) && bosun_proto::node_loss::waits_for_its_node(pod)
 }
 
+/// Whether the pod's annotation asks for a policy under which only one copy may run. Then no replacement starts before its end.
+pub fn is_single_copy(pod: &Pod) -> bool {
+    use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION};
+    let chosen = pod
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.annotations.get(ON_NODE_LOSS_ANNOTATION));
+    chosen.is_some_and(|chosen| chosen != KEEP)
+}
+
 /// True for a pod that was created with `spec.nodeName`, until the scheduler has accepted it on that node.
 pub fn awaits_node_admission(pod: &Pod) -> bool {
     status(pod).start_time.is_none()

@@ -37,13 +37,14 @@ pub fn obstacle(pod: &Pod) -> Option<String> {
         container_statuses(pod).find_map(|container| {
             let waiting = container.state.as_ref()?.waiting.as_ref()?;
             let waits = format!("container {} waits: {}", container.name, waiting.reason);
-            // Only the message says what is wrong with an image.
-            let is_of_image = waiting.reason.contains("Image") && !waiting.message.is_empty();
-            Some(if is_of_image {
-                format!("{waits}: {}", waiting.message)
-            } else {
-                waits
-            })
+            // Only the message names an image, a ConfigMap or a volume that is missing.
+            Some(
+                if waiting.reason != "CrashLoopBackOff" && !waiting.message.is_empty() {
+                    format!("{waits}: {}", waiting.message)
+                } else {
+                    waits
+                },
+            )
         })
     };
     let unready = || condition(pod, "Ready").map(|ready| ready.message.clone());

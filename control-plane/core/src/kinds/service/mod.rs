@@ -98,7 +98,7 @@ impl Rules for Service {
             (
                 "loadBalancerIP",
                 is_ours && !spec.load_balancer_ip.is_empty(),
-                "a LoadBalancer has the addresses of the nodes",
+                "a LoadBalancer has the addresses of the nodes, unless another balancer is in charge",
             ),
             (
                 "externalName",

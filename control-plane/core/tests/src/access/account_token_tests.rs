@@ -116,3 +116,39 @@ fn public_keys_and_bound_secrets_begin_when_all_servers_know_them() {
         assert_eq!(bound.is_ok(), expected);
     }
 }
+
+#[test]
+fn the_issuer_can_be_set_and_earlier_tokens_stay_valid() {
+    let mut fixture = fixture();
+    let earlier = issue(&mut fixture, "robot", json!({})).unwrap();
+    let settings = |issuer| {
+        format!(
+            "{{apiVersion: v1, kind: Namespace, metadata: {{name: kube-system, annotations: {{bosun.dev/token-issuer: '{issuer}'}}}}}}"
+        )
+    };
+    for wrong in [
+        "http://example.com",
+        "https://",
+        "https://example.com?a",
+        "https://bosun.internal",
+    ] {
+        assert!(fixture.try_apply(&settings(wrong)).is_err(), "{wrong}");
+    }
+    fixture.apply(&settings("https://example.com/oidc"));
+    let later = issue(&mut fixture, "robot", json!({})).unwrap();
+    assert_eq!(
+        (later.issuer.as_str(), later.has_public_key()),
+        ("https://example.com/oidc", true)
+    );
+    for claims in [earlier, later] {
+        let token = bosun_core::access::SignedToken::Requested(Box::new(claims));
+        token
+            .check(
+                "",
+                &fixture.snapshot(),
+                &bosun_core::access::API_AUDIENCES,
+                fixture.now(),
+            )
+            .unwrap();
+    }
+}

@@ -241,6 +241,26 @@ fn at_work_on_shared_storage(fixture: &mut Fixture) -> BTreeSet<&'static str> {
     at_work(fixture)
 }
 
+/// The controllers that act when a pod needs the storage of a finished one.
+fn at_work_on_a_full_disk() -> BTreeSet<&'static str> {
+    let mut fixture = Fixture::default();
+    fixture.add_node("n1", &[("pods", "9"), ("ephemeral-storage", "1Gi")]);
+    fixture.create(bosun_core::kinds::storage_class::built_in());
+    fixture.apply(
+        "{apiVersion: batch/v1, kind: Job, metadata: {name: j}, spec: {completions: 2, template: {spec: {restartPolicy: Never, containers: \
+         [{name: c, image: i, volumeMounts: [{name: v, mountPath: /v}]}], volumes: [{name: v, ephemeral: {volumeClaimTemplate: {spec: \
+         {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}}}]}}}}",
+    );
+    fixture.settle();
+    let first = fixture.pod_names().remove(0);
+    fixture.update::<bosun_proto::batch_v1::Job>("j", |job| {
+        job.spec.get_or_insert_default().parallelism = Some(2);
+    });
+    fixture.settle();
+    fixture.finish(&first, 0);
+    at_work(&mut fixture)
+}
+
 /// The controllers that act when a pod cannot pull its image, and then its account appears.
 fn at_work_on_a_failed_pull(fixture: &mut Fixture) -> BTreeSet<&'static str> {
     fixture.apply(
@@ -295,6 +315,7 @@ fn every_controller_is_seen_at_work() {
     seen.extend(at_work(&mut fixture));
     seen.extend(at_work_on_shared_storage(&mut fixture));
     seen.extend(at_work_on_a_failed_pull(&mut fixture));
+    seen.extend(at_work_on_a_full_disk());
     fixture.apply(&backup_cron_job(
         &bosun_core::volumes::backups::command_of_1460f9f1(),
     ));

@@ -42,6 +42,7 @@ fn a_run_that_is_replaced_is_a_problem_until_a_run_succeeds() {
             && replaced[0].contains("(2 times since"),
         "{replaced:?}"
     );
+    fixture.stop_ending();
     end_run(&mut fixture, 0);
     assert!(messages(&mut fixture, 1)[0].starts_with("CronJob default/hourly is well again\n"));
     fixture.advance(3_600);

@@ -150,8 +150,13 @@ fn check(mut fixture: Fixture, title: &str, cure: impl FnOnce(&mut Fixture)) {
     assert_eq!(messages(&mut fixture, 2), [""; 0], "{title}");
     cure(&mut fixture);
     let ended = messages(&mut fixture, 2);
+    let (kind, name) = title.split_once(" default/").unwrap_or_default();
+    let key = Kind::parse_word(kind)
+        .zip(name.split(' ').next())
+        .map(|(kind, name)| Key::new(kind, "default", name));
+    let is_deleted = key.is_some_and(|key| fixture.snapshot().get(&key).is_none());
     assert!(
-        ended.len() == 1 && titles(&ended)[0].contains("no longer"),
+        ended.len() == 1 && titles(&ended)[0].contains(if is_deleted { "was deleted" } else { "no longer" }),
         "{title}: {ended:?}"
     );
     let snapshot = fixture.snapshot();

@@ -210,6 +210,7 @@ fn a_run_that_is_cut_short_is_not_complete() {
     fixture.advance(HOUR);
     end_steps(&mut fixture, "a", 1, 0);
     fixture.advance(HOUR);
+    fixture.stop_ending();
     delete(&mut fixture, Kind::Job, "a-29453880");
     check(
         &fixture,

@@ -74,3 +74,18 @@ fn new_work_does_not_get_what_a_higher_priority_leaves_of_the_room_of_a_lost_pod
     lose(&mut fixture, "a/web");
     assert_eq!(counts(&fixture, ["a/urgent", "b/sweep"]), [1, 1]);
 }
+
+#[test]
+fn the_replacement_of_a_daemon_set_keeps_its_place_on_its_own_node() {
+    for is_busy in [true, false] {
+        let mut fixture = cluster(&["20", "20"]);
+        serve(&mut fixture, "DaemonSet", "a/ingress", "cpu: 3", "");
+        submit(&mut fixture, "a/long", if is_busy { 2 } else { 0 }, "cpu: 2");
+        submit(&mut fixture, "b/large", 1, "cpu: 19");
+        for _ in 0..2 {
+            lose(&mut fixture, "a/ingress");
+            fixture.settle();
+            assert_eq!(counts(&fixture, ["a/ingress", "b/large"]), [2, 0], "{is_busy}");
+        }
+    }
+}

@@ -6,7 +6,7 @@
 
 use bosun_proto::api::{
     cluster_server, container_runs_server, custom_kinds_server, images_server, invitations_server,
-    job_records_server, jobs_server, objects_server, tails_server,
+    job_records_server, jobs_server, objects_server, previews_server, tails_server,
 };
 use bosun_proto::node::{
     machine_setup_server, node_agents_server, node_images_server, relayed_heartbeats_server,
@@ -60,6 +60,7 @@ impl Route {
                 _,
             )
             | (custom_kinds_server::SERVICE_NAME, "List")
+            | (previews_server::SERVICE_NAME, "NodeLoss")
             | (images_server::SERVICE_NAME, "Upload")
             | (tails_server::SERVICE_NAME, "Find")
             | (container_runs_server::SERVICE_NAME, "List" | "Logs") => Self::Objects,

@@ -6,6 +6,7 @@ mod images;
 mod invitations;
 mod job_records;
 mod objects;
+mod previews;
 mod retained_logs;
 mod watch_stream;
 
@@ -14,4 +15,5 @@ pub(crate) use images::ImagesService;
 pub(crate) use invitations::InvitationsService;
 pub(crate) use job_records::JobRecordsService;
 pub(crate) use objects::ObjectsService;
+pub(crate) use previews::PreviewsService;
 pub(crate) use retained_logs::RetainedLogsService;

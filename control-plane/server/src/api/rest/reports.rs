@@ -1,10 +1,11 @@
-//! Reports that are computed from the state: the scheduler's queue, what is wrong, and the facts of claims and directories.
+//! Reports that are computed from the state: the scheduler's queue, what is wrong, the loss of nodes, and the facts of claims and directories.
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::problems::ProblemReport;
 use bosun_core::rehearsal;
 use bosun_core::volumes::{ClaimFacts, UnclaimedDirectory, lines};
+use bosun_proto::api::NodeLossRequest;
 use bosun_proto::{Key, Kind};
 use bosun_scheduler::{DataPlacement, QueueReport};
 use http::{Method, StatusCode};
@@ -29,6 +30,8 @@ enum Report {
     /// Where the pod of the claim in the query could run, if its data were there.
     Placement,
     Directories,
+    /// What would happen if the nodes in the query died.
+    NodeLoss,
 }
 
 /// Whether the path names the facts of claims or directories. Only the leader has the agents' measurements.
@@ -47,6 +50,7 @@ impl<'a> ReportPath<'a> {
         let report = match name {
             "queue" => Report::Queue,
             "problems" => Report::Problems,
+            "nodeloss" => Report::NodeLoss,
             "claims" => Report::Claims,
             "placement" if !namespace.is_empty() => Report::Placement,
             "directories" if namespace.is_empty() => Report::Directories,
@@ -58,7 +62,7 @@ impl<'a> ReportPath<'a> {
     /// Each report is a summary of pods or claims, so it needs the right to list all of these.
     pub(super) fn access(&self) -> AccessRequest<'_> {
         let kind = match self.report {
-            Report::Queue | Report::Problems | Report::Placement => Kind::Pod,
+            Report::Queue | Report::Problems | Report::Placement | Report::NodeLoss => Kind::Pod,
             Report::Claims => Kind::PersistentVolumeClaim,
             // They belong to no namespace, and a new volume with the name of one gets its data.
             Report::Directories => return AccessRequest::on_kind("create", Kind::PersistentVolume, "", ""),
@@ -95,6 +99,13 @@ impl Rest {
             Report::Directories => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
                 json!({"items": UnclaimedDirectory::all(&snapshot, &self.sessions.usages())})
+            }
+            Report::NodeLoss => {
+                let request = NodeLossRequest {
+                    nodes: query.all("node").map(str::to_owned).collect(),
+                    namespace: path.namespace.to_owned(),
+                };
+                json!(self.operations.node_loss(request).await?)
             }
             Report::Queue => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;

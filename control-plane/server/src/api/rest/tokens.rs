@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use bosun_core::access::rbac::Subject;
-use bosun_core::access::{API_AUDIENCES, BoundObjects, SignedToken, TOKEN_ISSUER, issue_token};
+use bosun_core::access::{API_AUDIENCES, BoundObjects, SignedToken, issue_token, token_issuer};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
 use bosun_proto::Time;
@@ -25,9 +25,11 @@ impl Rest {
     /// The document of OpenID Connect Discovery. A server without a keyring has none.
     pub(super) fn describe_issuer(&self) -> Result<Response, RestError> {
         let signer = self.token_signer.as_ref().ok_or_else(RestError::no_such_path)?;
+        let snapshot = self.operations.replica().snapshot();
+        let issuer = token_issuer(&snapshot);
         let document = json!({
-            "issuer": TOKEN_ISSUER,
-            "jwks_uri": format!("{TOKEN_ISSUER}{KEYS_PATH}"),
+            "issuer": issuer,
+            "jwks_uri": format!("{}{KEYS_PATH}", issuer.trim_end_matches('/')),
             "response_types_supported": ["id_token"],
             "subject_types_supported": ["public"],
             "id_token_signing_alg_values_supported": [signer.public_key()["alg"]],

@@ -5,6 +5,7 @@ import {h} from './dom.js';
 import {drainButton, drainProgress} from './drain.js';
 import {ago, bytesOf, cores, quantity} from './format.js';
 import {live, polled} from './live.js';
+import {lossSection} from './loss.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, meter, rowsOf, section, sign, table, when} from './parts.js';
 import {podsTable} from './pods.js';
@@ -81,6 +82,7 @@ export const nodePage = (name) => one('node', {name}, (node) => {
         node.spec?.taints?.map(({key, value, effect}) => `${key}${value ? `=${value}` : ''}:${effect}`).join(', ')
       ],
     ]),
+    state.level !== 'bad' && lossSection(name),
     section(
       'Pods',
       null,

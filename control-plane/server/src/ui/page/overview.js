@@ -8,6 +8,7 @@ import {h} from './dom.js';
 import {ago, count, time} from './format.js';
 import {live, polled} from './live.js';
 import {lastOutput} from './log.js';
+import {survival} from './loss.js';
 import {selectedNamespace} from './namespace.js';
 import {night} from './night.js';
 import {nodesTable} from './nodes.js';
@@ -62,6 +63,7 @@ export function overview() {
   return [
     h('h1', {}, total ? `${count(total, 'thing')} ${total === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
     summary(items, servers.value, report.value.dailyBackups),
+    servers.value?.hasLeader && survival(namespace),
     found.length > 0 &&
       h('ul', {class: 'attention'}, shown.map((entry, index) => attentionEntry(entry, index, items.jobs))),
     total > shown.length && note(`${total - shown.length} more are not shown.`),

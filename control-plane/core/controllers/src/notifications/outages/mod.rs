@@ -79,6 +79,8 @@ fn update_list<'a>(
         let is_seen = outages
             .iter()
             .any(|outage| outage.subject.has_outage(outage.kind, listed));
+        listed.deleted =
+            snapshot.entry_format() >= scan::NEWER_OUTAGES_FORMAT && recovery::is_deleted(snapshot, listed);
         is_seen || !recovery::is_over(snapshot, kind, listed, now) || end(listed, now)
     });
     let mut room = OUTAGES_MAX.saturating_sub(list.iter().filter_map(single_outage).count());

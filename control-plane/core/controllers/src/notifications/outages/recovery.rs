@@ -7,7 +7,7 @@ use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::notifications_v1::Problem;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Kind};
+use bosun_proto::{Key, Kind, Object};
 
 use crate::notifications::outage_kind::OutageKind;
 
@@ -16,8 +16,7 @@ const LONG_RUN_MILLIS: i64 = 600_000;
 
 /// A pending outage is over unless containers keep restarting. A reported outage is over only when its object works again, or is gone.
 pub(super) fn is_over(snapshot: &Snapshot, kind: OutageKind, listed: &Problem, now: Time) -> bool {
-    let key = Kind::parse_word(&listed.kind).map(|kind| Key::new(kind, &listed.namespace, &listed.name));
-    let Some(object) = key.and_then(|key| snapshot.get(&key)) else {
+    let Some(object) = object_of(snapshot, listed) else {
         return true;
     };
     let is_calm = || !replicas::pods(snapshot, object).any(|pod| may_crash_again(pod, now));
@@ -45,6 +44,19 @@ pub(super) fn is_over(snapshot: &Snapshot, kind: OutageKind, listed: &Problem, n
         | OutageKind::BackupOverdue
         | OutageKind::Further => true,
     }
+}
+
+/// Whether the object of an outage is gone, or about to go.
+pub(super) fn is_deleted(snapshot: &Snapshot, listed: &Problem) -> bool {
+    object_of(snapshot, listed).is_none_or(|object| object.metadata().deletion_timestamp.is_some())
+}
+
+fn object_of<'a>(snapshot: &'a Snapshot, listed: &Problem) -> Option<&'a Object> {
+    snapshot.get(&Key::new(
+        Kind::parse_word(&listed.kind)?,
+        &listed.namespace,
+        &listed.name,
+    ))
 }
 
 fn may_crash_again(pod: &Pod, now: Time) -> bool {

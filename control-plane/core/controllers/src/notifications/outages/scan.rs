@@ -17,7 +17,7 @@ use crate::notifications::outage_kind::OutageKind;
 use crate::notifications::subject::ProblemSubject;
 
 /// The first format of entries whose readers all know the outages of backups, evictions and long runs.
-const NEWER_OUTAGES_FORMAT: u32 = 9;
+pub(super) const NEWER_OUTAGES_FORMAT: u32 = 9;
 
 /// An outage as one scan sees it.
 #[derive(Clone, Debug)]

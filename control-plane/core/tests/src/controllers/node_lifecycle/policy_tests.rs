@@ -455,3 +455,50 @@ fn a_node_that_shuts_down_gets_no_pods_and_its_sign_off_confirms_the_end_of_all(
     fixture.execute(joined.unwrap().0).unwrap();
     assert_eq!(node::spec(&fixture.get::<Node>("n1")).taints, []);
 }
+
+#[test]
+fn a_namespace_gives_the_default_delay_but_no_policy() {
+    for (own, expected) in [
+        ("", "pause 300 3600"),
+        ("bosun.dev/node-loss-delay: 0s", "pause 0 3600"),
+    ] {
+        let mut fixture = cluster();
+        let namespace = |delay| {
+            format!(
+                "{{apiVersion: v1, kind: Namespace, metadata: {{name: default, annotations: {{bosun.dev/node-loss-delay: {delay}, bosun.dev/on-node-loss: keep}}}}}}"
+            )
+        };
+        assert!(fixture.try_apply(&namespace("2h")).is_err());
+        fixture.apply(&namespace("5m"));
+        fixture.apply(&bare(&template(own, &[], "")));
+        fixture.settle();
+        assert_eq!(policy(&fixture, "p"), expected);
+    }
+}
+
+#[test]
+fn a_pod_that_an_operator_has_made_for_one_node_is_not_frozen() {
+    for (node, is_owned, expected) in [
+        ("nodeName: n1,", true, "wait"),
+        ("", true, "pause"),
+        ("nodeName: n1,", false, "pause"),
+    ] {
+        let mut fixture = cluster();
+        fixture.apply(
+            "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: engines.example.com}, spec: {group: \
+             example.com, scope: Namespaced, names: {kind: Engine, plural: engines}, versions: [{name: v1, served: true, storage: true, \
+             schema: {openAPIV3Schema: {type: object}}}]}}",
+        );
+        let engine = fixture
+            .try_apply("{apiVersion: example.com/v1, kind: Engine, metadata: {name: e}}")
+            .unwrap()
+            .remove(0);
+        let uid = fixture.snapshot().get(&engine).unwrap().metadata().uid.clone();
+        let owner = format!(
+            "name: p, ownerReferences: [{{apiVersion: example.com/v1, kind: Engine, name: e, uid: {uid}, controller: {is_owned}}}],"
+        );
+        fixture.apply(&bare(&template("", &[], node).replace("name: p,", &owner)));
+        fixture.settle();
+        assert!(policy(&fixture, "p").starts_with(expected), "{node} {is_owned}");
+    }
+}

@@ -237,3 +237,34 @@ fn the_facts_of_a_claim_say_why_its_clone_would_wait() {
     fixture.delete(&Key::new(Kind::StorageClass, "", "local"), None);
     assert!(obstacle(&fixture).contains("no StorageClass"));
 }
+
+#[test]
+fn a_waiting_pod_gets_the_storage_of_the_oldest_finished_pods_and_no_more() {
+    let mut fixture = cluster();
+    fixture.delete(&Key::new(Kind::Node, "", "n2"), None);
+    let names: Vec<String> = (0..10).map(|number| format!("p{number}")).collect();
+    for name in &names {
+        add_ephemeral(&mut fixture, name, "");
+        fixture.advance(1);
+    }
+    let kept = |fixture: &Fixture| {
+        let is_kept = |name: &&String| has_claim(fixture, &format!("{name}-v"));
+        names
+            .iter()
+            .filter(is_kept)
+            .cloned()
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    for (claim, size) in [("huge", "11Gi"), ("data", "2Gi")] {
+        add_claim(&mut fixture, claim, "ReadWriteOnce", size);
+        assert_eq!(add_pod(&mut fixture, claim, claim), "");
+    }
+    fixture.finish("p5", 0);
+    fixture.settle();
+    assert_eq!(kept(&fixture), names.join(" "), "one would not be enough");
+    fixture.finish("p1", 1);
+    fixture.finish("p3", 0);
+    fixture.advance(60);
+    assert_eq!(kept(&fixture), "p0 p2 p4 p5 p6 p7 p8 p9");
+}

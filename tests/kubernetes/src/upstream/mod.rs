@@ -125,7 +125,7 @@ const NEWER: [Field; 72] = [
 ];
 
 /// Fields that Bosun has added to messages of Kubernetes.
-const ONLY_OURS: [Field; 15] = [
+const ONLY_OURS: [Field; 22] = [
     ("apiextensions.v1.JSONSchemaProps", "json", 100),
     ("autoscaling.v2.HorizontalPodAutoscalerStatus", "changes", 1001),
     (

@@ -51,6 +51,33 @@ fn a_run_is_repeated_for_one_customer_and_found_by_its_output() {
 }
 
 #[test]
+fn a_failed_backfill_keeps_its_parameters_when_it_is_repeated() {
+    for target in ["cronjob/first", "pipeline/first"] {
+        let cluster = Cluster::up();
+        let mut first = cron_job("first", "@yearly", "exit 3");
+        first["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["env"] =
+            json!([{"name": "A"}, {"name": "B"}]);
+        cluster.apply(first);
+        if target.starts_with("pipeline") {
+            let mut second = cron_job("second", "@yearly", "true");
+            second["spec"]["jobTemplate"]["metadata"] = json!({"annotations": {"bosun.dev/after": "first"}});
+            cluster.apply(second);
+        }
+        let backfill = format!("trigger {target} --from 2020-01-01 --to 2020-01-01");
+        cluster.ok(&format!("{backfill} -e A=1 -e B=1"));
+        spin("the run has failed", || {
+            cluster.ok(&format!("history {target}")).contains("Failed")
+        });
+        cluster.ok(&format!("{backfill} --failed -e B=2"));
+        spin("the second run", || {
+            cluster
+                .ok(&format!("history {target}"))
+                .contains(r#"A="1",B="2""#)
+        });
+    }
+}
+
+#[test]
 fn the_logs_of_a_pipeline_have_all_steps() {
     let cluster = Cluster::up();
     cluster.apply(cron_job("extract", "@yearly", "echo extracted"));

@@ -3,6 +3,7 @@
 use anyhow::bail;
 use bosun_client::{ApiError, Client, PatchKind, Query};
 use bosun_core::kinds::cron_job;
+use bosun_core::kinds::cron_job::parameters::{self, Parameters};
 use bosun_core::kinds::job::{self, step};
 use bosun_core::pipelines::{RunState, StepState};
 use bosun_proto::api::FindJobRecordsRequest;
@@ -28,6 +29,7 @@ struct StepJob {
     due: String,
     state: StepState,
     end: Option<Time>,
+    parameters: Parameters,
 }
 
 /// The name in `pipeline/NAME` or `pipeline NAME`.
@@ -127,6 +129,10 @@ impl PipelineRun {
         &self.jobs[0].due
     }
 
+    pub(super) fn parameters(&self) -> &Parameters {
+        &self.jobs[0].parameters
+    }
+
     pub(super) fn retries(&self) -> u32 {
         step::retry_of(&self.jobs[0].metadata)
     }
@@ -187,7 +193,7 @@ impl PipelineRun {
             .collect();
         json!({
             "name": self.name, "dueTime": self.due(), "startTime": self.start(), "endTime": self.end(),
-            "result": self.state().word(), "retries": self.retries(), "steps": steps,
+            "result": self.state().word(), "retries": self.retries(), "steps": steps, "parameters": self.parameters(),
         })
     }
 
@@ -227,6 +233,7 @@ impl StepJob {
             due: cron_job::due_time(metadata)?,
             state: StepState::of_job(job),
             end: job::finished_at(job::status(job)),
+            parameters: parameters::of_job(metadata),
         })
     }
 
@@ -237,6 +244,7 @@ impl StepJob {
             step: record.cron_job,
             due: record.due_time,
             end: record.end_time,
+            parameters: record.parameters,
         }
     }
 }

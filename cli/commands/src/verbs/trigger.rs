@@ -11,6 +11,7 @@ use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_core::cron::{TimeZones, Zone};
+use bosun_core::kinds::cron_job::parameters::{self, Parameters};
 use bosun_core::kinds::cron_job::triggers::{
     self, PARAMETERS_ANNOTATION, TRIGGER_ANNOTATION, TRIGGERS_MAX, Trigger,
 };
@@ -50,7 +51,7 @@ pub struct Args {
     /// Also run the due times of the range that have had a run
     #[arg(long, requires = "from")]
     again: bool,
-    /// Run only the due times of the range whose latest run has failed or was stopped
+    /// Run only the due times of the range whose latest run has failed or was stopped. They keep the parameters of that run
     #[arg(long, requires = "from", conflicts_with = "again")]
     failed: bool,
     /// Give a variable of the template this value in these runs; may be given several times
@@ -79,14 +80,20 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let had = if args.from.is_some() {
         select(context, &client, &key, &args, &mut times).await?
     } else {
-        BTreeSet::new()
+        BTreeMap::new()
     };
     let numbered = times.iter().zip(DateTime::<Utc>::from(now).timestamp_micros()..);
     let new: Vec<Trigger> = numbered
         .map(|(due, number)| Trigger {
             due: *due,
-            suffix: (args.from.is_none() || had.contains(due)).then(|| suffix(number)),
-            parameters: args.env.iter().cloned().collect(),
+            suffix: (args.from.is_none() || had.contains_key(due)).then(|| suffix(number)),
+            parameters: had
+                .get(due)
+                .cloned()
+                .into_iter()
+                .flatten()
+                .chain(args.env.clone())
+                .collect(),
         })
         .collect();
     let written = change(&client, &key, args.dry_run.on(), |current| {
@@ -127,8 +134,8 @@ fn cron_job_name(words: &[String]) -> Result<String, UsageError> {
     }
 }
 
-/// The due times whose latest run has failed or was stopped.
-async fn failed_times(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
+/// The due times whose latest run has failed or was stopped, with the parameters of that run.
+async fn failed_times(client: &Client, key: &Key) -> Result<BTreeMap<Time, Parameters>> {
     let records = pipeline_runs::records_of(client, &key.namespace, &key.name).await?;
     let jobs = client.list(&Query::new(Kind::Job, &key.namespace)).await?.items;
     let mut attempts = attempts_without_pipeline(&records, &jobs, &key.name);
@@ -137,6 +144,7 @@ async fn failed_times(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
             end: run.end(),
             due: run.due().to_owned(),
             has_failed: matches!(run.state(), RunState::Failed | RunState::Stopped),
+            parameters: run.parameters().clone(),
         });
     }
     // Times have whole seconds. Of two attempts in one second, the one that has not failed counts.
@@ -147,13 +155,13 @@ async fn failed_times(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
             !attempt.has_failed,
         )
     });
-    let latest: BTreeMap<Time, bool> = attempts
-        .iter()
-        .filter_map(|attempt| Some((attempt.due.parse().ok()?, attempt.has_failed)))
+    let latest: BTreeMap<Time, Attempt> = attempts
+        .into_iter()
+        .filter_map(|attempt| Some((attempt.due.parse().ok()?, attempt)))
         .collect();
     Ok(latest
         .into_iter()
-        .filter_map(|(due, has_failed)| has_failed.then_some(due))
+        .filter_map(|(due, attempt)| attempt.has_failed.then_some((due, attempt.parameters)))
         .collect())
 }
 
@@ -162,6 +170,7 @@ struct Attempt {
     due: String,
     end: Option<Time>,
     has_failed: bool,
+    parameters: Parameters,
 }
 
 fn attempts_without_pipeline(records: &[JobRecord], jobs: &[Object], name: &str) -> Vec<Attempt> {
@@ -182,6 +191,7 @@ fn attempts_without_pipeline(records: &[JobRecord], jobs: &[Object], name: &str)
             due: (*due_times.get(&suffix_of(record))?).to_owned(),
             end: record.end_time,
             has_failed: StepState::of_record(record).needs_retry(),
+            parameters: record.parameters.clone(),
         })
     });
     let own = jobs.iter().filter_map(Job::from_object).filter(|found| {
@@ -192,35 +202,40 @@ fn attempts_without_pipeline(records: &[JobRecord], jobs: &[Object], name: &str)
             due: cron_job::due_time(found.metadata())?,
             end: job::finished_at(job::status(found)),
             has_failed: StepState::of_job(found).needs_retry(),
+            parameters: parameters::of_job(found.metadata()),
         })
     });
     ended.chain(present).collect()
 }
 
-/// Leaves those due times of a range that the options ask for, and says why the others do not run. Returns those that have had a run.
+/// Leaves those due times of a range that the options ask for, and says why the others do not run. Returns those that have had a run,
+/// each with the parameters that its next run keeps.
 async fn select(
     context: &CommandContext,
     client: &Client,
     key: &Key,
     args: &Args,
     times: &mut Vec<Time>,
-) -> Result<BTreeSet<Time>> {
-    let (waiting, mut had) = times_with_run(client, key).await?;
-    had.extend(&waiting);
+) -> Result<BTreeMap<Time, Parameters>> {
+    let (waiting, started) = times_with_run(client, key).await?;
+    let had: BTreeMap<_, _> = started
+        .union(&waiting)
+        .map(|due| (*due, Parameters::new()))
+        .collect();
     if args.again {
         return Ok(had);
     }
     let mut failed = failed_times(client, key).await?;
-    failed.retain(|due| times.contains(due) && !waiting.contains(due));
+    failed.retain(|due, _| times.contains(due) && !waiting.contains(due));
     let (count, failures) = (times.len(), failed.len());
     if args.failed {
-        times.retain(|due| failed.contains(due));
+        times.retain(|due| failed.contains_key(due));
         context
             .terminal
             .note(&format!("{failures} of {count} due times have failed."));
         return Ok(failed);
     }
-    times.retain(|due| !had.contains(due));
+    times.retain(|due| !had.contains_key(due));
     if times.len() < count {
         let left_out = count - times.len();
         context.terminal.note(&format!(

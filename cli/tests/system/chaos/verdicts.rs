@@ -74,7 +74,7 @@ fn the_preview_agrees_with_chaos_about_what_can_move() {
     let mut table = Table::new();
     moves(&mut table);
     let mut cluster = Cluster::not_started();
-    cluster.start_with("--nodes 3");
+    cluster.start_as(&format!("{} --nodes 3", cluster.up_line()), "BOSUN_SERVER=");
     cluster.apply(table.manifests.join("\n---\n"));
     cluster.ok("wait pods --all --for condition=PodScheduled");
     let report: Value = serde_json::from_str(&cluster.ok("what-if -o json")).expect("JSON");

@@ -4,6 +4,7 @@ use bosun_proto::core_v1::RunUsage;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::scalars::Time;
 
+use crate::kinds::cron_job::parameters;
 use crate::kinds::{Column, age, or_none};
 
 /// The column with the parameters.
@@ -33,10 +34,6 @@ pub fn cells(record: &JobRecord, now: Time) -> Vec<String> {
     let (start, end) = (record.start_time, record.end_time);
     let measured = record.usage.filter(|usage| usage.peak_memory_bytes > 0);
     let is_partial = |usage: &RunUsage| usage.sampled || record.unmeasured_pods > 0;
-    let parameters = record.parameters.iter();
-    let parameters: Vec<String> = parameters
-        .map(|(name, value)| format!("{name}={value:?}"))
-        .collect();
     let cells = [
         Some(record.due_time.clone()),
         start.map(|start| format!("{} ago", age::since(Some(start), now))),
@@ -65,7 +62,7 @@ pub fn cells(record: &JobRecord, now: Time) -> Vec<String> {
             )
         }),
         Some(record.cause.clone()),
-        Some(parameters.join(",")),
+        Some(parameters::in_words(&record.parameters)),
     ];
     cells.map(|cell| or_none(&cell.unwrap_or_default())).into()
 }

@@ -14,6 +14,7 @@ use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client};
 use bosun_core::job_records;
 use bosun_core::kinds::age;
+use bosun_core::kinds::cron_job::parameters;
 use bosun_core::kinds::job::step;
 use bosun_core::pipelines::RunState;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
@@ -220,10 +221,15 @@ async fn show_pipeline(context: &CommandContext, args: &Args, name: &str) -> Res
 }
 
 fn runs_table(runs: &[PipelineRun], now: Time) -> Table {
-    let mut table =
-        Table::new(["Run", "Due", "Started", "Duration", "Result", "Retries", "Steps"].map(str::to_owned));
+    let has_parameters = runs.iter().any(|run| !run.parameters().is_empty());
+    let headings = ["Run", "Due", "Started", "Duration", "Result", "Retries", "Steps"];
+    let mut table = Table::new(
+        headings
+            .into_iter()
+            .chain(has_parameters.then_some(job_records::PARAMETERS_COLUMN)),
+    );
     for run in runs {
-        table.push(vec![
+        let mut row = vec![
             run.name.clone(),
             run.due().to_owned(),
             format!("{} ago", age::since(run.start(), now)),
@@ -231,7 +237,9 @@ fn runs_table(runs: &[PipelineRun], now: Time) -> Table {
             run.state().word().to_owned(),
             run.retries().to_string(),
             run.summary(),
-        ]);
+        ];
+        row.extend(has_parameters.then(|| parameters::in_words(run.parameters())));
+        table.push(row);
     }
     table
 }

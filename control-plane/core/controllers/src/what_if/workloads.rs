@@ -164,7 +164,10 @@ impl Reading<'_> {
         let nodes: BTreeSet<&String> = new.map(|found| &pod::spec(found).node_name).collect();
         let mut message = match nodes.len() {
             0 => "it has enough pods on other nodes".to_owned(),
-            count => format!("it runs again on {}", listing(nodes.into_iter().cloned(), count)),
+            count => format!(
+                "it runs again, for example on {}",
+                listing(nodes.into_iter().cloned(), count)
+            ),
         };
         let mut outcome = Outcome::Moves;
         if let Some(victims) = self.trial.victims.get(key) {
@@ -275,7 +278,7 @@ impl Reading<'_> {
         } else if SuitableNodes::new(&self.after).exist_for(waiting) {
             (
                 Outcome::FitsNowhere,
-                format!("it waits until other pods end: {said}"),
+                format!("it waits until other pods end or the node returns: {said}"),
             )
         } else {
             (Outcome::FitsNowhere, said.to_owned())

@@ -25,6 +25,12 @@ pub fn of_job(job: &ObjectMeta) -> Parameters {
         .unwrap_or_default()
 }
 
+/// Such as `A="1",B="2"`.
+pub fn in_words(parameters: &Parameters) -> String {
+    let pairs = parameters.iter().map(|(name, value)| format!("{name}={value:?}"));
+    pairs.collect::<Vec<_>>().join(",")
+}
+
 /// Sets the variables that a new Job has, and records all parameters in it.
 pub fn apply(job: &mut Job, parameters: &Parameters) {
     if parameters.is_empty() {

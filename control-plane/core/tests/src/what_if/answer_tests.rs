@@ -66,7 +66,7 @@ fn each_kind_of_workload_gets_its_outcome_and_its_time() {
     let [web, job, set] = [("Deployment", "w"), ("Job", "w"), ("StatefulSet", "w")]
         .map(|(kind, name)| Workload::new(kind, name));
     for (workload, expected) in [
-        (web, "Deployment w Moves 3s: it runs again on n2"),
+        (web, "Deployment w Moves 3s: it runs again, for example on n2"),
         (job, "Job w Moves 10s"),
         (Workload { pods: 2, ..set }, "StatefulSet w Moves 10s"),
         (
@@ -231,7 +231,7 @@ fn a_webhook_makes_the_move_uncertain() {
     );
     check(
         &fixture,
-        &["Deployment w MayMove 3s: it runs again on n2, if the admission webhooks"],
+        &["Deployment w MayMove 3s: it runs again, for example on n2, if the admission webhooks"],
     );
 }
 
@@ -323,6 +323,6 @@ fn a_caller_learns_no_name_from_another_namespace() {
     };
     assert_eq!(
         lines(&question.these_die(&["n1".into()]).unwrap()),
-        ["Deployment w Preempts 33s: it runs again on n2, and preempts other workloads"]
+        ["Deployment w Preempts 33s: it runs again, for example on n2, and preempts other workloads"]
     );
 }

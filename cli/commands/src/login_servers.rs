@@ -58,6 +58,10 @@ fn merged(known: &[String], advertised: &[String]) -> Vec<String> {
     let is_local = known
         .iter()
         .any(|address| advertised.contains(address) && is_loopback(address));
+    // Such a login goes through a tunnel or Compose's gateway, and its invitations should name only that.
+    if !is_local && known.iter().all(|address| is_loopback(address)) {
+        return known.to_vec();
+    }
     let is_new = |address: &&String| !known.contains(address) && (is_local || !is_loopback(address));
     let mut addresses: Vec<String> = known
         .iter()
@@ -87,7 +91,7 @@ mod tests {
             ("a:1", "a:1 b:1", "a:1 b:1"),
             ("balancer:1 b:1", "b:1 c:1", "balancer:1 b:1 c:1"),
             ("a:1", "127.0.0.1:1", "a:1"),
-            ("127.0.0.1:9", "127.0.0.1:1", "127.0.0.1:9"),
+            ("127.0.0.1:9", "127.0.0.1:1 server-1:1", "127.0.0.1:9"),
             (
                 "127.0.0.1:1",
                 "127.0.0.1:1 127.0.0.1:2",

@@ -70,7 +70,6 @@ fn broken_applications_break_and_their_sound_twins_hold() {
 
 #[test]
 fn the_preview_agrees_with_chaos_about_what_can_move() {
-    let _running = super::RUNNING.lock();
     let mut table = Table::new();
     moves(&mut table);
     let mut cluster = Cluster::not_started();

@@ -155,11 +155,12 @@ const ONLY_OURS: [Field; 22] = [
 ];
 
 /// Packages that Kubernetes does not have.
-const OUR_PACKAGES: [&str; 5] = [
+const OUR_PACKAGES: [&str; 6] = [
     "k8s.io.api.access.",
     "k8s.io.api.custom.",
     "k8s.io.api.images.",
     "k8s.io.api.notifications.",
+    "k8s.io.api.previews.",
     "k8s.io.api.records.",
 ];
 

@@ -175,6 +175,10 @@ impl WhatIf<'_> {
                 "Each new pod becomes ready. Pulling its image and starting its programs take extra time.",
             ),
             (
+                !trial.victims.is_empty(),
+                "Each preempted pod takes its whole grace period to stop.",
+            ),
+            (
                 trial.has_detached,
                 "The CSI drivers detach the volumes. That takes extra time.",
             ),

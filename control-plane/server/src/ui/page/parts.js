@@ -71,7 +71,7 @@ export const section = (title, side, ...content) =>
 export const note = (...text) => h('p', {class: 'note'}, text);
 
 /** A list as a table. Each column has a `title`, a `cell` for an object, and perhaps a `class`. */
-export function table(columns, rows, key = ({metadata}) => metadata.uid) {
+export function table(columns, rows, key = (row) => row.metadata.uid) {
   return h(
     'div',
     {class: 'scroll', tabindex: rows.length ? null : '-1'},

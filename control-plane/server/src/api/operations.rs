@@ -225,6 +225,11 @@ impl Operations {
         }
         let snapshot = match self.snapshot(Freshness::MostRecent).await {
             Err(Refusal::NotLed(_) | Refusal::Unavailable(_)) => self.snapshot(Freshness::Any).await,
+            // A history with gaps would say that runs have not happened.
+            Ok(snapshot) if !records.until_recorded(snapshot.version()).await => Err(Refusal::Unavailable(
+                "this server is still copying the records of Jobs from the others; try again shortly"
+                    .to_owned(),
+            )),
             snapshot => snapshot,
         };
         Ok(records.find_in(request, snapshot?).await)

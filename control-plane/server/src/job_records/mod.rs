@@ -227,10 +227,10 @@ impl JobRecords {
     }
 
     /// Waits until the Jobs that have ended up to this version have their records. After a start, that may take longer
-    /// than anybody wants to wait.
-    async fn until_recorded(&self, version: u64) {
+    /// than anybody wants to wait. Returns whether they have them.
+    pub(crate) async fn until_recorded(&self, version: u64) -> bool {
         let mut recorded = self.recorded.subscribe();
         let reached = recorded.wait_for(|recorded| *recorded >= version);
-        drop(timeout(LATEST_WAIT_MAX, reached).await);
+        timeout(LATEST_WAIT_MAX, reached).await.is_ok()
     }
 }

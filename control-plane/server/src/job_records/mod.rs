@@ -44,6 +44,8 @@ impl FileRecord for JobRecord {
     const SUFFIX: &'static str = ".jobs";
     /// They take little room, and people need them after a disk was full.
     const GIVES_WAY: bool = false;
+    /// After a power failure of all servers, none could copy them from another.
+    const IS_DURABLE: bool = true;
 
     /// The Job and its CronJob.
     fn keys(&self) -> [u64; 2] {

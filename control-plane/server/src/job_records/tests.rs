@@ -87,6 +87,22 @@ async fn each_job_has_one_record() {
 }
 
 #[test]
+fn records_survive_a_power_failure() {
+    let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let directory = Path::new("/data/job-records/of-cron-jobs");
+    let open = || crate::record_files::RecordFiles::open(Arc::clone(&host.disk), directory, LIMITS);
+    for name in ["first", "second"] {
+        let record = JobRecord {
+            metadata: Some(metadata(name, "default")),
+            ..JobRecord::default()
+        };
+        open().keep(std::slice::from_ref(&record), WallTime::UNIX_EPOCH);
+        disk.crash(bosun_host_testing::Crash::LoseAll);
+        assert!(open().has(|keys| *keys == record.keys()), "{name}");
+    }
+}
+
+#[test]
 fn records_of_several_files_are_put_in_order() {
     let record = |name: &str, version: u64| JobRecord {
         metadata: Some(ObjectMeta {

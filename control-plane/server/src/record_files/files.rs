@@ -1,7 +1,7 @@
 //! The files with records on one server: their names, and the index of what they contain. If the disk fails, records
 //! are lost, and nothing else.
 //!
-//! Many records share a file, and no file is synced. A file and two syncs for each of thousands of short pods would slow
+//! Many records share a file and, if they are durable, a sync. A file and two syncs for each of thousands of short pods would slow
 //! down the raft log on the same disk. Checksums reveal records that are incomplete after a power failure.
 
 use std::collections::VecDeque;
@@ -25,6 +25,8 @@ pub(crate) trait FileRecord: Message + Default + 'static {
     const SUFFIX: &'static str;
     /// Whether the oldest records are removed, and no new ones are kept, while the disk has less than [`FREE_BYTES_MIN`] left.
     const GIVES_WAY: bool;
+    /// Whether the records survive a power failure.
+    const IS_DURABLE: bool;
 
     /// Hashes of the names by which records are found. To save memory, only the record has the names.
     fn keys(&self) -> [u64; 2];
@@ -186,7 +188,16 @@ impl<R: FileRecord> RecordFiles<R> {
             return Ok(());
         };
         let open = self.disk.open(&file.path, OpenMode::WriteOrCreate)?;
-        if let Err(error) = open.write_at(file.length, &buffer) {
+        let mut written = open.write_at(file.length, &buffer);
+        if R::IS_DURABLE {
+            written = written.and_then(|()| open.sync());
+        }
+        if R::IS_DURABLE && file.length == 0 {
+            // The directory and its parent may be as new as the file.
+            let mut directories = self.directory.ancestors().take(3);
+            written = written.and_then(|()| directories.try_for_each(|path| self.disk.sync_directory(path)));
+        }
+        if let Err(error) = written {
             // Part of the data may have been written.
             file.damaged = open.set_length(file.length).is_err();
             return Err(error);

@@ -14,6 +14,7 @@ pub(super) type LogFiles = RecordFiles<RetainedLog>;
 impl FileRecord for RetainedLog {
     const SUFFIX: &'static str = ".tails";
     const GIVES_WAY: bool = true;
+    const IS_DURABLE: bool = false;
 
     /// The pod and its owner.
     fn keys(&self) -> [u64; 2] {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_identity::{ClientKey, InvitationText};
-use bosun_node_agent::{AgentError, Config};
+use bosun_node_agent::{AgentError, Config, NetworkMode};
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 use clap::Args;
@@ -116,6 +116,8 @@ fn start(
     let name = format!("{}{number}", settings.prefix);
     let mut host = no_disk::host();
     let mut config = Config::new(name, servers, "/agent");
+    // As real agents do, it hears of Services.
+    config.network = NetworkMode::Relay;
     config.capacity = BTreeMap::from([
         ("cpu".to_owned(), Amount::from_value(64)),
         ("memory".to_owned(), Amount::from_bytes(256 << 30)),

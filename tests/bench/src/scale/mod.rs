@@ -11,6 +11,7 @@ mod deaths;
 mod health;
 mod large_jobs;
 mod leader_usage;
+mod network_changes;
 mod no_disk;
 mod node_watch;
 mod objects;
@@ -101,6 +102,8 @@ enum Phase {
     BusyDeaths,
     /// The same, but the servers hang, so that their connections stay open. Not measured by default
     BusyHangs,
+    /// A Service changes, and a pod under a NetworkPolicy. Not measured by default
+    NetworkChanges,
     /// A tenth of the nodes is killed, and stays dead
     NodeDeaths,
     /// A million pods if there are 5000 nodes, fewer in proportion. Not measured by default
@@ -290,6 +293,7 @@ async fn measure_phase(
         Phase::LeaderDeath => deaths::leader(cluster).await,
         Phase::BusyDeaths => deaths::under_load(cluster, Failure::Crash).await,
         Phase::BusyHangs => deaths::under_load(cluster, Failure::Hang).await,
+        Phase::NetworkChanges => network_changes::measure(cluster).await,
         Phase::NodeDeaths => deaths::nodes(cluster).await,
         Phase::Million => large_jobs::million(cluster).await,
         Phase::HundredDeaths => cron_jobs::while_leaders_die(cluster, settings.steady_cron_jobs.into()).await,

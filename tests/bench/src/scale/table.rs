@@ -20,6 +20,7 @@ pub(super) enum Figure {
     Million,
     CronJobs,
     CronJobsAndDeaths,
+    NetworkChanges,
 }
 
 impl Figure {
@@ -66,6 +67,10 @@ impl Figure {
             Self::CronJobsAndDeaths => (
                 "CronJobs with `@every 5s` while the leader is killed 100 times",
                 "none missed or doubled",
+            ),
+            Self::NetworkChanges => (
+                "CPU time of all servers for a change of a Service; of a pod under a NetworkPolicy",
+                "grows no faster than the number of nodes",
             ),
         }
     }

@@ -20,6 +20,8 @@ pub const WEBHOOK_STREAM: &str = "(webhook)";
 pub const PORT_FORWARD_STREAM: &str = "(port-forward)";
 /// The default UDP port of the tunnel between nodes.
 pub const TUNNEL_PORT: u16 = 7691;
+/// SSH, the servers, the agent's API forwarder, its name server and its tunnel. A Service on one of them would cut the nodes off.
+pub const RESERVED_PORTS: [i32; 5] = [22, 7600, 7690, 7653, TUNNEL_PORT as i32];
 /// The addresses that the built-in runtime gives to pods on nodes outside the network of pods. Every machine has the same ones.
 pub const PRIVATE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 191, 0, 0), 16);
 

@@ -6,6 +6,13 @@ use bosun_proto::Kind;
 use bosun_proto::network::{API_SERVICE, record_key};
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
+/// Stands for every port, in the addresses of a Service without ports and of its backends.
+pub(crate) const ALL_PORTS: u16 = 0;
+
+pub(crate) fn has_all_ports(service: &NetworkService) -> bool {
+    service.cluster_ip.is_some() && service.ports.is_empty() && !is_api(service)
+}
+
 /// The backends for the port with this index, among those that are `usable`, each with its address and port. If none is ready,
 /// terminating ones serve, as with kube-proxy.
 pub(crate) fn choose(
@@ -15,10 +22,12 @@ pub(crate) fn choose(
 ) -> Vec<(&NetworkBackend, SocketAddrV4)> {
     let backends = service.backends.iter().filter(|backend| usable(backend));
     let targets = backends.filter_map(|backend| {
-        Some((
-            backend,
-            SocketAddrV4::new(backend.address.into(), port_of(backend, port_index)?),
-        ))
+        let port = if has_all_ports(service) {
+            ALL_PORTS
+        } else {
+            port_of(backend, port_index)?
+        };
+        Some((backend, SocketAddrV4::new(backend.address.into(), port)))
     });
     let (ready, terminating): (Vec<_>, Vec<_>) = targets.partition(|(backend, _)| backend.ready);
     if ready.is_empty() { terminating } else { ready }

@@ -11,7 +11,7 @@ use bosun_proto::network::{CLUSTER_DOMAIN, Ipv4Net, PRIVATE_RANGE, TCP, gateway,
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
 use crate::View;
-use crate::endpoints::{choose, hostname, is_api, port_number, port_of, warning};
+use crate::endpoints::{choose, has_all_ports, hostname, is_api, port_number, port_of, warning};
 
 /// The broadcast address of loopback. TCP cannot connect to it, so not even a program that listens on all addresses answers.
 /// A missing name would not do: the resolver would go on to ask the node's name servers for it.
@@ -47,6 +47,8 @@ type Name = (String, String, IpAddr);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     names: BTreeSet<Name>,
+    /// By the full name of a Service: its aliases, each after a space.
+    aliases: BTreeMap<String, String>,
     /// The entries of `names` with a protocol and port on which neither a relay nor a backend of the Service listens.
     unserved: BTreeSet<(Name, (u32, u16))>,
     /// By the address to listen on.
@@ -152,7 +154,9 @@ impl Plan {
         let line = |(namespace, name, address): &Name| {
             let full = format!("{name}.{namespace}.svc.{CLUSTER_DOMAIN}");
             let short = if namespace == of_namespace { name } else { "" };
-            format!("{address}\t{full} {full}. {name}.{namespace}.svc {name}.{namespace} {short}\n")
+            let aliases = self.aliases.get(&full).filter(|_| namespace == of_namespace);
+            let aliases = aliases.map_or("", String::as_str);
+            format!("{address}\t{full} {full}. {name}.{namespace}.svc {name}.{namespace} {short}{aliases}\n")
         };
         let own = own.map(|(name, address)| (of_namespace.to_owned(), name.clone(), *address));
         self.names.union(&BTreeSet::from_iter(own)).map(line).collect()
@@ -217,6 +221,10 @@ impl Plan {
     fn add(&mut self, view: &View, service: &NetworkService, addresses: Addresses) {
         let lacks = |what| lacks(service, what);
         let named = |name: &str, address| (service.namespace.clone(), name.to_owned(), address);
+        for alias in &service.aliases {
+            let full = format!("{}.{}.svc.{CLUSTER_DOMAIN}", service.name, service.namespace);
+            self.aliases.entry(full).or_default().extend([" ", alias]);
+        }
         if !service.external_name.is_empty() {
             self.warnings.push(lacks("an ExternalName"));
         }
@@ -255,7 +263,13 @@ impl Plan {
                 // The loopback address of a container leads to that container. That of a host process refuses connections now, and
                 // works later, so a client may keep it.
                 let idle = addresses.gateway.map_or(loopback.into(), |_| NOWHERE);
-                let address = front.unwrap_or(idle);
+                let mut address = front.unwrap_or(idle);
+                if has_all_ports(service) {
+                    // No relay can listen on all ports, so the name would lead to any program of the machine.
+                    address = NOWHERE;
+                    self.warnings
+                        .extend(front.map(|_| lacks("a relay for all ports")));
+                }
                 targets = BTreeSet::from([address]);
                 let unserved = self.unserved_ports(view, service, address, addresses.node);
                 self.unserved.extend(

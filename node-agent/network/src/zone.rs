@@ -78,8 +78,19 @@ fn in_cluster(view: &View, labels: &[&str]) -> Option<Vec<RData>> {
         )]),
         [namespace, "svc"] => view.services_in(namespace).next().map(|_| Vec::new()),
         [below @ .., name, namespace, "svc"] => {
-            let service = view.service(&record_key(Kind::Service, namespace, name))?;
-            Some(of_service(service, below)).filter(|records| !records.is_empty())
+            let records = match view.service(&record_key(Kind::Service, namespace, name)) {
+                Some(service) if below.is_empty() => of_service(service, below),
+                service => {
+                    let alias = labels[..=below.len()].join(".");
+                    let aliased = view
+                        .services_in(namespace)
+                        .find(|found| found.aliases.contains(&alias));
+                    aliased
+                        .map(|found| of_service(found, &[]))
+                        .or_else(|| Some(of_service(service?, below)))?
+                }
+            };
+            Some(records).filter(|records| !records.is_empty())
         }
         _ => None,
     }
@@ -188,6 +199,33 @@ mod tests {
             lookup(&view, &name),
             Lookup::Found(vec![RData::A(address.into())])
         );
+    }
+
+    #[test]
+    fn an_alias_counts_in_its_namespace_and_hides_no_service() {
+        let aliases = ["my_db", "db.local", "web"].map(str::to_owned).into();
+        let db = NetworkService {
+            aliases,
+            ports: Vec::new(),
+            ..service("db", "10.96.0.2", [])
+        };
+        let view = view([
+            db,
+            NetworkService {
+                ports: Vec::new(),
+                ..service("web", "10.96.0.3", [])
+            },
+        ]);
+        let found = |last| Lookup::Found(vec![RData::A(Ipv4Addr::new(10, 96, 0, last).into())]);
+        for (name, expected) in [
+            ("MY_DB.default", found(2)),
+            ("db.local.default", found(2)),
+            ("web.default", found(3)),
+            ("my_db.other", Lookup::Missing),
+        ] {
+            let full = absolute(&format!("{name}.svc.cluster.local")).unwrap();
+            assert_eq!(lookup(&view, &full), expected, "{name}");
+        }
     }
 
     #[test]

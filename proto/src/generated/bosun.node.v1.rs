@@ -759,6 +759,7 @@ pub struct NetworkService {
     pub cluster_ip: ::core::option::Option<u32>,
     #[prost(string, tag = "4")]
     pub external_name: ::prost::alloc::string::String,
+    /// A cluster IP without ports passes all ports on.
     #[prost(message, repeated, tag = "5")]
     pub ports: ::prost::alloc::vec::Vec<NetworkPort>,
     #[prost(message, repeated, tag = "6")]
@@ -777,6 +778,9 @@ pub struct NetworkService {
     /// The addresses that another load balancer leads to the nodes.
     #[prost(fixed32, repeated, tag = "11")]
     pub balancer_addresses: ::prost::alloc::vec::Vec<u32>,
+    /// Further names in its namespace.
+    #[prost(string, repeated, tag = "12")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for NetworkService {
     const NAME: &'static str = "NetworkService";

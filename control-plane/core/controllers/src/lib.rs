@@ -11,6 +11,7 @@ mod backup_conversion;
 mod controller;
 pub mod cron_job;
 pub mod daemon_set;
+mod dependencies;
 pub mod deployment;
 pub mod disruption_budget;
 mod early_failure;

@@ -13,15 +13,13 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Allocation, Change, Snapshot};
 use bosun_proto::core_v1::{LoadBalancerIngress, Node, PortStatus, Service, ServicePort};
 use bosun_proto::meta_v1::Condition;
-use bosun_proto::network::{SETTINGS_NAMESPACE, TUNNEL_PORT, protocol_number};
+use bosun_proto::network::{RESERVED_PORTS, SETTINGS_NAMESPACE, protocol_number};
 use bosun_proto::{Key, Object, Resource, Time};
 
 use crate::controller::Controller;
 
 /// The status names at most this many nodes. The others listen, too.
 const ADDRESSES_MAX: usize = 16;
-/// SSH, the servers, the agent's API forwarder, its name server and its tunnel. A Service on one of them would cut the nodes off.
-const RESERVED_PORTS: [i32; 5] = [22, 7600, 7690, 7653, TUNNEL_PORT as i32];
 const PORT_UNAVAILABLE: &str = "PortUnavailable";
 
 /// Writes the status of LoadBalancers without a class.

@@ -56,6 +56,7 @@ pub mod csi_storage_capacity;
 pub mod custom_object;
 pub mod custom_resource_definition;
 pub mod daemon_set;
+pub mod depends_on;
 pub mod deployment;
 pub mod endpoint_slice;
 pub mod endpoints;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::cron::{Schedule, TimeZones, Zone};
 use bosun_core::kinds::cron_job::{CatchUp, Options};
+use bosun_core::kinds::depends_on::DEPENDS_ON_ANNOTATION;
 use bosun_core::kinds::deployment::{self, DeploymentBudget};
 use bosun_core::kinds::job::pods::TRACKING_FINALIZER;
 use bosun_core::kinds::{self, job, pod, pod_disruption_budget};
@@ -11,6 +12,7 @@ use bosun_core::state::{Change, Snapshot};
 use bosun_proto::apps_v1::{Deployment, ReplicaSet};
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::Pod;
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::policy_v1::PodDisruptionBudget;
 use bosun_proto::{Kind, Object, Resource, Time};
 
@@ -35,6 +37,8 @@ pub(crate) struct Invariants {
     failing: BTreeSet<String>,
     /// (uid of a CronJob, due time): each once.
     fired: BTreeSet<(String, String)>,
+    /// The Jobs that have succeeded and the Deployments that have been available, as `bosun.dev/depends-on` names them.
+    met: BTreeSet<String>,
 }
 
 /// The pods of a Job that have ended.
@@ -89,6 +93,7 @@ impl Invariants {
                 }
                 if let (None, Some(new)) = (old, new) {
                     is_wanted(snapshot, new)?;
+                    self.follows_its_dependency(snapshot, new.metadata())?;
                 }
                 if let Some(old) = old {
                     self.follow_count(old, new.map(AsRef::as_ref));
@@ -103,6 +108,9 @@ impl Invariants {
                 {
                     self.closed.insert(job.metadata().uid.clone());
                 }
+                if job::outcome_of(job) == Some(job::JobOutcome::Complete) {
+                    self.met.insert(format!("job/{}", change.key.name));
+                }
                 if job::has_condition(job::status(job), "FailureTarget") {
                     self.failing.insert(job.metadata().uid.clone());
                 }
@@ -113,9 +121,25 @@ impl Invariants {
                     counters_only_grow(change)?;
                 }
             }
+            Object::Deployment(found) if deployment::is_complete(found, deployment::status(found)) => {
+                self.met.insert(format!("deployment/{}", change.key.name));
+            }
+            Object::ReplicaSet(set) if change.old.is_none() => {
+                self.follows_its_dependency(snapshot, set.metadata())?;
+            }
             _ => {}
         }
         Ok(())
+    }
+
+    /// A Job creates no pod, and a Deployment no ReplicaSet, before what it depends on has been ready.
+    fn follows_its_dependency(&self, snapshot: &Snapshot, new: &ObjectMeta) -> Result<(), String> {
+        let owner = kinds::controller_of(new).and_then(|owner| snapshot.owner(&new.namespace, owner));
+        let owner = owner.filter(|owner| matches!(owner, Object::Job(_) | Object::Deployment(_)));
+        match owner.and_then(|owner| owner.metadata().annotations.get(DEPENDS_ON_ANNOTATION)) {
+            Some(wanted) if !self.met.contains(wanted) => Err(format!("{} comes before {wanted}", new.name)),
+            Some(_) | None => Ok(()),
+        }
     }
 
     fn stays_on_its_node(&mut self, pod: &Pod) -> Result<(), String> {

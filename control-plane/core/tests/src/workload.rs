@@ -111,6 +111,13 @@ pub(crate) fn manifest(random: &mut u64, number: u32) -> String {
     };
     let annotations = match pick(4) {
         0 => format!(", annotations: {{bosun.dev/after: x{}=finished}}", number - 1),
+        1 => {
+            let dependency = ["job/x", "deployment/x"][pick(2)];
+            format!(
+                ", annotations: {{bosun.dev/depends-on: {dependency}{}}}",
+                number - 1
+            )
+        }
         _ => String::new(),
     };
     let metadata = format!("metadata: {{name: x{number}{annotations}}}");

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bosun_core::kinds::node::runs_processes;
 use bosun_core::kinds::pod;
+use bosun_core::kinds::service::{ALIASES_MAX, aliases, is_alias};
 use bosun_core::load_balancers;
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod, Service};
@@ -123,6 +124,7 @@ fn service(snapshot: &Snapshot, service: &Service) -> Option<NetworkService> {
             Some(ranges) => ranges.split(',').map(str::to_owned).collect(),
             None => spec.load_balancer_source_ranges.clone(),
         };
+    let aliases = aliases(service).filter(|alias| is_alias(alias));
     let foreign = load_balancers::foreign_addresses(snapshot, service);
     Some(NetworkService {
         namespace: metadata.namespace.clone(),
@@ -140,6 +142,7 @@ fn service(snapshot: &Snapshot, service: &Service) -> Option<NetworkService> {
         external_local: spec.external_traffic_policy == "Local",
         source_ranges,
         balancer_addresses: foreign.into_iter().map(Ipv4Addr::to_bits).collect(),
+        aliases: aliases.take(ALIASES_MAX).map(str::to_owned).collect(),
     })
 }
 

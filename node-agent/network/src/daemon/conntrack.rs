@@ -15,6 +15,7 @@ use netlink_packet_netfilter::{
 };
 use rustix::net::netlink::NETFILTER;
 
+use crate::endpoints::ALL_PORTS;
 use crate::table::services::Frontend;
 
 /// How long a removed backend may take to answer. Deleting an entry just as the answer arrives would break a good connection.
@@ -56,8 +57,10 @@ impl RemovedTcpBackends {
         ];
         delete_entries(Protocol::Tcp, filter, |target, backend, status| {
             let is_due = |address| due.contains_key(&(address, target.port(), backend));
+            let whole = (Some(*target.ip()), ALL_PORTS, with_all_ports(backend));
             // Older kernels ignore the filter.
-            status & mask == Status::DstNat && (is_due(Some(*target.ip())) || is_due(None))
+            status & mask == Status::DstNat
+                && (is_due(Some(*target.ip())) || is_due(None) || due.contains_key(&whole))
         })
     }
 }
@@ -74,6 +77,9 @@ pub(super) fn forget_stale_flows(removed: &[Frontend], current: &[Frontend]) -> 
         return Ok(());
     }
     delete_entries(Protocol::Udp, Vec::new(), |target, backend, _| {
+        if let Some(backends) = backends.get(&(Some(*target.ip()), ALL_PORTS)) {
+            return !backends.contains(&with_all_ports(backend));
+        }
         let is_of_node = || UdpSocket::bind((*target.ip(), 0)).is_ok();
         let of_node_port = || backends.get(&(None, target.port())).filter(|_| is_of_node());
         backends
@@ -81,6 +87,10 @@ pub(super) fn forget_stale_flows(removed: &[Frontend], current: &[Frontend]) -> 
             .or_else(of_node_port)
             .is_some_and(|backends| !backends.contains(&backend))
     })
+}
+
+fn with_all_ports(backend: SocketAddrV4) -> SocketAddrV4 {
+    SocketAddrV4::new(*backend.ip(), ALL_PORTS)
 }
 
 /// `is_stale` gets the address that the client has used, the backend, and the status of the entry.

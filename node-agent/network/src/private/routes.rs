@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
-use bosun_proto::network::{API_SERVICE, Ipv4Net, TCP};
+use bosun_proto::network::{API_SERVICE, Ipv4Net, TCP, UDP};
 use bosun_proto::node::{NetworkBackend, NetworkService};
 
 use super::packet::Ends;
 use crate::View;
-use crate::endpoints::{choose, is_api, port_number};
+use crate::endpoints::{ALL_PORTS, choose, has_all_ports, is_api, port_number};
 use crate::relays::{is_reachable, reachable_address};
 
 /// The end of the private range.
@@ -77,8 +77,13 @@ impl Routes {
 
     /// The addresses to try for a new connection, in this order. `turn` differs with each connection.
     pub(super) fn targets(&self, protocol: u32, ends: Ends, turn: u32) -> Vec<SocketAddrV4> {
-        if let Some(route) = self.by_address.get(&(protocol, ends.destination)) {
+        let whole = SocketAddrV4::new(*ends.destination.ip(), ALL_PORTS);
+        let route = |address| self.by_address.get(&(protocol, address));
+        if let Some(route) = route(ends.destination).or_else(|| route(whole)) {
             let mut backends = route.backends.clone();
+            for backend in backends.iter_mut().filter(|backend| backend.port() == ALL_PORTS) {
+                backend.set_port(ends.destination.port());
+            }
             // With a plain rotation, a client that uses two Services in turn would miss half of their backends.
             let scattered = turn.wrapping_mul(0x9e37_79b9) >> 16;
             let first = if route.has_affinity {
@@ -96,7 +101,37 @@ impl Routes {
         Vec::from_iter((!is_closed).then_some(ends.destination))
     }
 
+    /// Routes the cluster IP to the backends of the port with this index.
+    fn add_cluster_ip(
+        &mut self,
+        service: &NetworkService,
+        node: &str,
+        index: usize,
+        (protocol, port): (u32, u16),
+    ) {
+        let Some(address) = service.cluster_ip else { return };
+        // All ports of a host process would be all ports of the machine's loopback.
+        let usable = |backend: &NetworkBackend| {
+            (!service.internal_local || backend.node == node)
+                && !(port == ALL_PORTS && Ipv4Addr::from(backend.address).is_loopback())
+        };
+        let route = Route {
+            backends: choose(service, index, usable)
+                .into_iter()
+                .map(|(_, target)| target)
+                .collect(),
+            has_affinity: service.affinity_seconds > 0,
+        };
+        self.by_address
+            .insert((protocol, SocketAddrV4::new(address.into(), port)), route);
+    }
+
     fn add_service(&mut self, service: &NetworkService, node: &str) {
+        if has_all_ports(service) {
+            for protocol in [TCP, UDP] {
+                self.add_cluster_ip(service, node, 0, (protocol, ALL_PORTS));
+            }
+        }
         for (index, port) in service.ports.iter().enumerate() {
             for (_, target) in choose(service, index, |backend| {
                 Ipv4Addr::from(backend.address).is_loopback()
@@ -107,17 +142,8 @@ impl Routes {
                     target,
                 );
             }
-            if let Some((address, number)) = service.cluster_ip.zip(port_number(port.port)) {
-                let usable = |backend: &NetworkBackend| !service.internal_local || backend.node == node;
-                let route = Route {
-                    backends: choose(service, index, usable)
-                        .into_iter()
-                        .map(|(_, target)| target)
-                        .collect(),
-                    has_affinity: service.affinity_seconds > 0,
-                };
-                self.by_address
-                    .insert((port.protocol, SocketAddrV4::new(address.into(), number)), route);
+            if let Some(number) = port_number(port.port) {
+                self.add_cluster_ip(service, node, index, (port.protocol, number));
             }
         }
     }
@@ -151,6 +177,14 @@ mod tests {
             service("image", "10.96.0.3", [backend("10.191.0.2", 80)]),
             service("empty", "10.96.0.4", []),
             service("by-hand", "10.96.0.5", [backend("10.191.254.1", 7600)]),
+            NetworkService {
+                ports: Vec::new(),
+                ..service(
+                    "all",
+                    "10.96.0.6",
+                    [backend("10.191.0.2", 0), backend("127.0.1.2", 0)],
+                )
+            },
         ]);
         let routes = Routes::new(&view, "n", Ipv4Addr::LOCALHOST.into(), Some(7690));
         for (destination, expected) in [
@@ -161,6 +195,7 @@ mod tests {
             ("10.96.0.3:80", "10.191.0.2:80"),
             ("192.0.2.1:22", "192.0.2.1:22"),
             ("10.96.0.5:80", "10.191.254.1:7600"),
+            ("10.96.0.6:81", "10.191.0.2:81"),
             ("10.96.0.3:81", ""),
             ("10.96.0.4:80", ""),
             ("10.191.255.2:22", ""),

@@ -40,6 +40,7 @@ impl Layout {
                 set uplinks {{ type ifname; }}
                 set hairpins {{ type ipv4_addr . ipv4_addr; }}
                 map cluster-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
+                map all-ports {{ type ipv4_addr . inet_proto : verdict; }}
                 map node-ports {{ type inet_proto . inet_service : verdict; }}
                 map internal-node-ports {{ type inet_proto . inet_service : verdict; }}
                 map balancer-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
@@ -69,6 +70,7 @@ impl Layout {
             chain services {{
                 ip daddr {dns} meta l4proto {{ tcp, udp }} th dport 53 dnat ip to {node}:{DNS_PORT}
                 ip daddr {services} ct mark set ct mark | {SERVICE_MARK} ip daddr . meta l4proto . th dport vmap @cluster-ips
+                ip daddr . meta l4proto vmap @all-ports
                 ip saddr {own} ip daddr . meta l4proto . th dport vmap @internal-balancer-ips
                 fib saddr type local ip daddr . meta l4proto . th dport vmap @internal-balancer-ips
                 ip daddr . meta l4proto . th dport vmap @balancer-ips

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 
-use bosun_proto::network::{Ipv4Net, protocol_name};
+use bosun_proto::network::{Ipv4Net, TCP, UDP, protocol_name};
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
 use super::loader::Wanted;
 use super::{Item, Part, RANGES_MAX, SERVICE_MARK, add_ranges};
-use crate::endpoints::{choose, is_api, port_number, warning};
+use crate::endpoints::{ALL_PORTS, choose, has_all_ports, is_api, port_number, warning};
 
 /// The most ports times backends of a Service. More would keep the node from following all other Services.
 const TARGETS_MAX: usize = 20_000;
@@ -82,6 +82,9 @@ pub(crate) fn frontends(
     }
     let (ports_max, affinity_seconds) = within_limits(service, &mut warn);
     let sources = source_ranges(service, &mut warn);
+    if has_all_ports(service) {
+        frontends.extend(for_all_ports(service, facts, affinity_seconds));
+    }
     for (index, port) in service.ports.iter().enumerate().take(ports_max) {
         let protocol = port.protocol;
         let balanced = if port.load_balancer { port.port } else { 0 };
@@ -135,6 +138,17 @@ pub(crate) fn frontends(
     (frontends, warnings)
 }
 
+fn for_all_ports(service: &NetworkService, facts: &LocalFacts, affinity_seconds: u32) -> [Frontend; 2] {
+    [TCP, UDP].map(|protocol| Frontend {
+        address: service.cluster_ip.map(Ipv4Addr::from),
+        protocol,
+        port: ALL_PORTS,
+        backends: targets(service, 0, facts, service.internal_local),
+        affinity_seconds,
+        ..Frontend::default()
+    })
+}
+
 /// Where connections to the port with this index go.
 fn targets(
     service: &NetworkService,
@@ -148,7 +162,7 @@ fn targets(
     let usable = |backend: &NetworkBackend| {
         can_answer(service, backend, facts) && (!only_local || backend.node == facts.node)
     };
-    let protocol = service.ports[index].protocol;
+    let protocol = service.ports.get(index).map_or(0, |port| port.protocol);
     let chosen = choose(service, index, usable).into_iter().take(TARGETS_MAX);
     // The kernel translates a destination only once.
     chosen
@@ -158,7 +172,7 @@ fn targets(
 
 /// How many ports of the Service work, and the time of its session affinity.
 fn within_limits(service: &NetworkService, warn: &mut dyn FnMut(String)) -> (usize, u32) {
-    let (ports, backends) = (service.ports.len(), service.backends.len());
+    let (ports, backends) = (service.ports.len().max(1), service.backends.len());
     let ports_max = (TARGETS_MAX / backends.max(1)).max(1);
     if ports > ports_max {
         warn(format!(
@@ -229,6 +243,7 @@ pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
             ..
         } = frontend;
         let (map, key) = match address {
+            Some(address) if *port == ALL_PORTS => ("all-ports", format!("{address} . {protocol}")),
             Some(address) => (
                 frontend.map_of_address(),
                 format!("{address} . {protocol} . {port}"),
@@ -244,6 +259,7 @@ pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
             continue;
         }
         let chain = if address.is_some()
+            && *port != ALL_PORTS
             && !frontend.is_balanced
             && frontend.affinity_seconds == 0
             && facts.has_shared_chains
@@ -290,7 +306,11 @@ fn add_own_chain(part: &mut Part, key: &str, frontend: &Frontend, sources: Optio
     rules.extend(sources.map(|set| format!("ip saddr != @{set} drop")));
     let mut choices = Vec::new();
     for (number, backend) in frontend.backends.iter().enumerate() {
-        let mut action = format!("meta l4proto {} dnat ip to {backend}", frontend.protocol);
+        let target = match backend.port() {
+            ALL_PORTS => backend.ip().to_string(),
+            _ => backend.to_string(),
+        };
+        let mut action = format!("meta l4proto {} dnat ip to {target}", frontend.protocol);
         if affinity_seconds > 0 {
             let clients = format!("{name}-{}-{}-{affinity_seconds}", backend.ip(), backend.port());
             let declaration = format!("type ipv4_addr; flags dynamic,timeout; timeout {affinity_seconds}s");

@@ -1,17 +1,20 @@
 //! The condition Progressing: whether a rollout gets ahead. Source of its reasons and of when it changes: Kubernetes.
 
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING, TIMED_OUT};
-use bosun_core::kinds::deployment::{self, condition, spec};
+use bosun_core::kinds::deployment::{self, condition, is_complete, spec};
 use bosun_core::kinds::pod;
+use bosun_proto::Resource;
 use bosun_proto::apps_v1::{DeploymentCondition, DeploymentStatus};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 
 use super::rollout::Rollout;
-use super::status::is_complete;
+use crate::dependencies::{CHECK_SECONDS, Unmet};
 
 /// The reason while the Deployment is paused.
 const PAUSED: &str = "DeploymentPaused";
+/// The reason while the rollout waits for its dependencies.
+const WAITING: &str = "WaitingForDependencies";
 
 /// A condition as it should be, without its times.
 pub(super) struct WantedCondition {
@@ -89,6 +92,37 @@ pub(super) fn follow_pause(rollout: &mut Rollout<'_>) {
         message: message.to_owned(),
     };
     set(&mut rollout.status, wanted_condition, rollout.now);
+}
+
+/// Says what the rollout waits for. The wait counts as a rollout that hangs after the deadline, or once a Job has failed.
+pub(super) fn wait(rollout: &mut Rollout<'_>, unmet: &[Unmet]) {
+    let now = rollout.now;
+    rollout.plan.requeue_at(now.plus_seconds(CHECK_SECONDS));
+    let texts: Vec<&str> = unmet.iter().map(|unmet| unmet.text.as_str()).collect();
+    let message = format!("the rollout waits until {}", texts.join(", and "));
+    let present = condition(&rollout.status, PROGRESSING).filter(|present| present.message == message);
+    let since = present
+        .and_then(|present| present.last_update_time)
+        .unwrap_or(now);
+    let hangs = unmet.iter().any(|unmet| unmet.has_failed)
+        || deadline_seconds(rollout).is_some_and(|seconds| now >= since.plus_seconds(seconds));
+    if present.is_some_and(|present| present.reason == TIMED_OUT || !hangs) {
+        return;
+    }
+    let (status, reason) = if hangs {
+        ("False", TIMED_OUT)
+    } else {
+        ("Unknown", WAITING)
+    };
+    let (key, uid) = (rollout.deployment.key(), &rollout.deployment.metadata().uid);
+    rollout.plan.note(&key, uid, WAITING, message.as_str());
+    let wanted_condition = WantedCondition {
+        condition: PROGRESSING,
+        status,
+        reason,
+        message,
+    };
+    replace(&mut rollout.status, wanted_condition, now);
 }
 
 /// Says whether the rollout has come to its end, gets ahead, or hangs.

@@ -3,7 +3,7 @@
 use bosun_core::kinds::deployment::conditions::{AVAILABLE, REPLICA_FAILURE};
 use bosun_core::kinds::deployment::{DeploymentBudget, spec};
 use bosun_proto::Resource;
-use bosun_proto::apps_v1::{Deployment, DeploymentStatus};
+use bosun_proto::apps_v1::DeploymentStatus;
 
 use super::conditions::{self, WantedCondition};
 use super::revision::Revision;
@@ -33,17 +33,6 @@ pub(super) fn count(rollout: &mut Rollout<'_>) {
 
 fn sum<'a>(rollout: &Rollout<'a>, of: fn(&Revision<'a>) -> i32) -> i32 {
     rollout.revisions().map(of).fold(0, i32::saturating_add)
-}
-
-/// Whether all pods that it shall have are available and made from the present template, and no others are left.
-pub(super) fn is_complete(deployment: &Deployment, status: &DeploymentStatus) -> bool {
-    let wanted = spec(deployment).replicas.unwrap_or(1);
-    let counts = [
-        status.updated_replicas,
-        status.replicas,
-        status.available_replicas,
-    ];
-    counts == [wanted; 3] && status.observed_generation >= deployment.metadata().generation
 }
 
 fn set_availability(status: &mut DeploymentStatus, rollout: &Rollout<'_>) {

@@ -1,4 +1,4 @@
-//! Jobs that start after others (`bosun.dev/after`).
+//! Jobs that start after others (`bosun.dev/after`), or after their [dependencies].
 //!
 //! The rule: the first time that a named Job succeeds or fails after the waiting Job was created counts, even if that
 //! Job is deleted or recreated afterwards. So the transaction that finishes the named Job also writes the result into
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bosun_core::job_dependencies;
 use bosun_core::kinds::job::{self, AFTER_ANNOTATION, JobOutcome, Predecessor, is_waiting, step};
 use bosun_core::kinds::problem::MISSING_JOB;
-use bosun_core::kinds::{cron_job, pod};
+use bosun_core::kinds::{cron_job, depends_on, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::batch_v1::{CronJob, Job, JobCondition, JobStatus};
@@ -24,6 +24,7 @@ use bosun_proto::{Key, Object, Resource};
 use super::context::JobContext;
 use super::result::JobResult;
 use super::{PODS_PER_PLAN, finishing, job_of, name_of_job, pipeline_step, running};
+use crate::dependencies;
 
 /// The reason of a Job whose wait cannot end as it should.
 const NOT_MET: &str = "AfterNotMet";
@@ -97,7 +98,7 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
         return running::plan(context);
     }
     let mut draft = context.draft();
-    let awaited = match check_predecessors(context, &mut draft.status) {
+    let mut awaited = match check_predecessors(context, &mut draft.status) {
         Ok(awaited) => awaited,
         Err(result) => {
             // The recorded ends tell later steps why this one was skipped.
@@ -106,6 +107,15 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
             return finishing::plan(&noted, &result);
         }
     };
+    let metadata = context.job.metadata();
+    for dependency in depends_on::dependencies(metadata).unwrap_or_default() {
+        if let Some(unmet) = dependencies::unmet(context.snapshot, &metadata.namespace, dependency) {
+            awaited.push(unmet.text);
+            draft
+                .plan
+                .requeue_at(context.now.plus_seconds(dependencies::CHECK_SECONDS));
+        }
+    }
     let (status, reason, message) = if awaited.is_empty() {
         (
             "False",

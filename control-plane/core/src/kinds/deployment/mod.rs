@@ -17,7 +17,7 @@ pub use budget::DeploymentBudget;
 
 use super::pod_count::{check_pod_count, percentage};
 use super::workload::{self, DEFAULT_REVISIONS, ROLLING_UPDATE, StatusCounts};
-use super::{Column, Rules, age, unenforced};
+use super::{Column, Rules, age, depends_on, unenforced};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 
@@ -61,7 +61,10 @@ impl Rules for Deployment {
     }
 
     fn validate(&self) -> Vec<FieldError> {
-        Check::collect(|check| check.at("spec", |check| check_spec(check, spec(self))))
+        Check::collect(|check| {
+            check.at("metadata", |check| depends_on::check(check, self.metadata()));
+            check.at("spec", |check| check_spec(check, spec(self)));
+        })
     }
 
     fn validate_update(&self, old: &Self) -> Vec<FieldError> {
@@ -116,6 +119,17 @@ pub fn status(deployment: &Deployment) -> &DeploymentStatus {
 pub fn condition<'a>(status: &'a DeploymentStatus, condition_type: &str) -> Option<&'a DeploymentCondition> {
     let mut conditions = status.conditions.iter();
     conditions.find(|condition| condition.r#type == condition_type)
+}
+
+/// Whether all pods that it shall have are available and made from the present template, and no others are left.
+pub fn is_complete(deployment: &Deployment, status: &DeploymentStatus) -> bool {
+    let wanted = spec(deployment).replicas.unwrap_or(1);
+    let counts = [
+        status.updated_replicas,
+        status.replicas,
+        status.available_replicas,
+    ];
+    counts == [wanted; 3] && status.observed_generation >= deployment.metadata().generation
 }
 
 /// Why the rollout hangs, if it does.

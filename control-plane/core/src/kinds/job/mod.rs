@@ -242,7 +242,9 @@ pub fn is_waiting(job: &Job) -> bool {
     let status = status(job);
     let holds = |condition| has_condition(status, condition);
     let was_let_go = condition(status, WAITING).is_some_and(|waiting| waiting.status == "False");
-    job.metadata().annotations.contains_key(AFTER_ANNOTATION)
+    let annotations = &job.metadata().annotations;
+    (annotations.contains_key(AFTER_ANNOTATION)
+        || annotations.contains_key(super::depends_on::DEPENDS_ON_ANNOTATION))
         && is_managed_here(job)
         && status.start_time.is_none()
         && !(was_let_go || holds("FailureTarget") || outcome_of(job).is_some())

@@ -7,6 +7,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use super::JobOutcome;
 use super::step::STOP_ANNOTATION;
 use crate::cron::duration;
+use crate::kinds::depends_on;
 use crate::validation::check::Check;
 use crate::validation::names;
 
@@ -143,6 +144,7 @@ pub(in crate::kinds) fn check_annotations(check: &mut Check, metadata: &ObjectMe
     if let Err(problem) = predecessors(metadata) {
         check.invalid(&format!("annotations[{AFTER_ANNOTATION}]"), problem);
     }
+    depends_on::check(check, metadata);
     if let Err(problem) = start_deadline_seconds(metadata) {
         check.invalid(&format!("annotations[{START_DEADLINE_ANNOTATION}]"), problem);
     }

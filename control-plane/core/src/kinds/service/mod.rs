@@ -28,6 +28,13 @@ pub const HEADLESS: &str = "None";
 /// The condition of a LoadBalancer that cannot have one of its ports.
 pub const PORTS_ERROR: &str = "LoadBalancerPortsError";
 
+/// With the value `true`, a Service has no `ports`, and passes every port of its cluster IP on to the same port of a backend.
+pub const ALL_PORTS_ANNOTATION: &str = "bosun.dev/all-ports";
+/// Further names of a Service in its namespace, separated by commas. They may have underscores and dots.
+pub const ALIASES_ANNOTATION: &str = "bosun.dev/aliases";
+/// Each node gets every alias.
+pub const ALIASES_MAX: usize = 32;
+
 static NO_SPEC: LazyLock<ServiceSpec> = LazyLock::new(ServiceSpec::default);
 
 impl Rules for Service {
@@ -66,7 +73,16 @@ impl Rules for Service {
     }
 
     fn validate(&self) -> Vec<FieldError> {
-        Check::collect(|check| check.at("spec", |check| validation::check_spec(check, spec(self))))
+        let annotations = &self.metadata().annotations;
+        let has_all_ports = annotations
+            .get(ALL_PORTS_ANNOTATION)
+            .is_some_and(|value| value == "true");
+        Check::collect(|check| {
+            check.at("metadata", |check| validation::check_aliases(check, self));
+            check.at("spec", |check| {
+                validation::check_spec(check, spec(self), has_all_ports)
+            });
+        })
     }
 
     fn validate_update(&self, old: &Self) -> Vec<FieldError> {
@@ -157,6 +173,17 @@ impl Rules for Service {
             or_none(&selector_text(self)),
         ]
     }
+}
+
+/// The entries of [`ALIASES_ANNOTATION`]. An older server may have stored wrong ones.
+pub fn aliases(service: &Service) -> impl Iterator<Item = &str> {
+    let text = service.metadata().annotations.get(ALIASES_ANNOTATION);
+    text.into_iter().flat_map(|text| text.split(',')).map(str::trim)
+}
+
+/// Whether the text is a DNS name in lower case, apart from its underscores.
+pub fn is_alias(text: &str) -> bool {
+    names::dns_subdomain(&text.replace('_', "a")).is_none()
 }
 
 /// The spec; an empty one when there is none.

@@ -6,8 +6,9 @@ use std::net::Ipv4Addr;
 use bosun_proto::core_v1::{Service, ServiceSpec};
 
 use super::{
-    CLUSTER_IP, EXTERNAL_NAME, HEADLESS, LOAD_BALANCER, NODE_PORT, has_external_clients, ingress,
-    listens_on_nodes, needs_health_check, spec,
+    ALIASES_ANNOTATION, ALIASES_MAX, ALL_PORTS_ANNOTATION, CLUSTER_IP, EXTERNAL_NAME, HEADLESS,
+    LOAD_BALANCER, NODE_PORT, aliases, has_external_clients, ingress, is_alias, listens_on_nodes,
+    needs_health_check, spec,
 };
 use crate::kinds::{addresses, metadata};
 use crate::validation::check::Check;
@@ -16,7 +17,16 @@ use crate::validation::names;
 const AFFINITY_SECONDS_MAX: i64 = 24 * 3600;
 const TRAFFIC_POLICIES: [&str; 2] = ["Cluster", "Local"];
 
-pub(super) fn check_spec(check: &mut Check, spec: &ServiceSpec) {
+pub(super) fn check_aliases(check: &mut Check, service: &Service) {
+    if aliases(service).count() > ALIASES_MAX || !aliases(service).all(is_alias) {
+        let message = format!(
+            "give up to {ALIASES_MAX} DNS names in lower case, separated by commas, such as my_db, db.local"
+        );
+        check.invalid(&format!("annotations[{ALIASES_ANNOTATION}]"), message);
+    }
+}
+
+pub(super) fn check_spec(check: &mut Check, spec: &ServiceSpec, has_all_ports: bool) {
     check.one_of(
         "type",
         &spec.r#type,
@@ -37,7 +47,14 @@ pub(super) fn check_spec(check: &mut Check, spec: &ServiceSpec) {
         check_address(check, spec);
     }
     check_fields_of_type(check, spec);
-    check_ports(check, spec);
+    if !has_all_ports {
+        check_ports(check, spec);
+    } else if !spec.ports.is_empty() || spec.r#type != CLUSTER_IP {
+        let message = format!(
+            "{ALL_PORTS_ANNOTATION} needs the type ClusterIP and no ports: list ports in a second Service"
+        );
+        check.forbidden("ports", message);
+    }
     metadata::check_labels(check, "selector", &spec.selector);
     check.one_of("sessionAffinity", &spec.session_affinity, &["None", "ClientIP"]);
     if let Some(seconds) = spec

@@ -5,6 +5,7 @@ mod controllers_tests;
 mod cron_job;
 mod csi;
 mod daemon_set_tests;
+mod dependencies_tests;
 mod deployment;
 mod garbage_collection;
 mod images_tests;

@@ -57,7 +57,7 @@ pub(crate) enum Verb {
     Apply(verbs::apply::Args),
     /// Create objects from manifests, or a Job or CronJob
     Create(verbs::create::Args),
-    /// Turn a crontab into CronJobs
+    /// Turn a crontab or a Compose file into manifests
     Import(verbs::import::Args),
     /// Bring your own images to a cluster, without a registry
     Image(verbs::image::Args),

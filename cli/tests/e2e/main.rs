@@ -16,6 +16,7 @@ mod backups;
 mod bad_input;
 mod chaos;
 mod command_line;
+mod compose_import;
 mod conformance;
 mod cp;
 mod cron_jobs;

@@ -7,6 +7,7 @@
 )]
 
 mod chaos;
+mod compose_import;
 mod connections;
 mod cp;
 mod csi;

@@ -173,6 +173,10 @@ impl<'a> Reader<'a> {
             return self.refuse(position, "", vec![mistake(node.line, message)]);
         }
         let kind = node.field("kind").and_then(YamlNode::text).unwrap_or_default();
+        if kind.is_empty() && (node.field("services").is_some() || node.field("include").is_some()) {
+            let message = "this is a Compose file; `bosun import compose FILE` turns it into manifests";
+            return self.refuse(position, "", vec![mistake(node.line, message)]);
+        }
         let is_list = kind == "List"
             || kind.strip_suffix("List").is_some_and(|item| {
                 if is_custom(node) {

@@ -6,10 +6,15 @@ use std::fmt::Write as _;
 
 /// The value as a YAML document without `---`, ending in a line break.
 pub(crate) fn write(value: &Value) -> String {
+    write_ordered(value, &[])
+}
+
+/// The same, but in each mapping, the keys in `first` come before the others.
+pub(crate) fn write_ordered(value: &Value, first: &[&str]) -> String {
     let mut text = String::new();
     match value {
-        Value::Object(fields) if !fields.is_empty() => block(value, 0, &mut text),
-        Value::Array(items) if !items.is_empty() => block(value, 0, &mut text),
+        Value::Object(fields) if !fields.is_empty() => block(value, first, 0, &mut text),
+        Value::Array(items) if !items.is_empty() => block(value, first, 0, &mut text),
         _ => {
             text.push_str(&scalar(value, 0));
             text.push('\n');
@@ -18,33 +23,35 @@ pub(crate) fn write(value: &Value) -> String {
     text
 }
 
-fn block(value: &Value, indent: usize, text: &mut String) {
+fn block(value: &Value, first: &[&str], indent: usize, text: &mut String) {
     match value {
         Value::Object(fields) => {
+            let mut fields: Vec<_> = fields.iter().collect();
+            fields.sort_by_key(|(name, _)| first.iter().position(|key| key == name).unwrap_or(first.len()));
             for (name, value) in fields {
                 pad(indent, text);
                 text.push_str(&quoted(name));
                 text.push(':');
                 // List items stand under their field's name without further indentation, as kubectl prints them.
                 let below = if value.is_array() { indent } else { indent + 1 };
-                after_marker(value, below, text);
+                after_marker(value, first, below, text);
             }
         }
         Value::Array(items) => {
             for item in items {
                 pad(indent, text);
                 text.push('-');
-                item_after_dash(item, indent + 1, text);
+                item_after_dash(item, first, indent + 1, text);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
-fn after_marker(value: &Value, indent: usize, text: &mut String) {
+fn after_marker(value: &Value, first: &[&str], indent: usize, text: &mut String) {
     if is_filled(value) {
         text.push('\n');
-        block(value, indent, text);
+        block(value, first, indent, text);
     } else {
         text.push(' ');
         text.push_str(&scalar(value, indent));
@@ -53,13 +60,13 @@ fn after_marker(value: &Value, indent: usize, text: &mut String) {
 }
 
 /// A mapping or list begins on the dash's own line.
-fn item_after_dash(item: &Value, indent: usize, text: &mut String) {
+fn item_after_dash(item: &Value, first: &[&str], indent: usize, text: &mut String) {
     if !is_filled(item) {
-        after_marker(item, indent, text);
+        after_marker(item, first, indent, text);
         return;
     }
     let mut inner = String::new();
-    block(item, indent, &mut inner);
+    block(item, first, indent, &mut inner);
     text.push(' ');
     text.push_str(inner.trim_start_matches(' '));
 }

@@ -69,7 +69,7 @@ impl CommandPod {
 }
 
 /// Escapes `$(NAME)` and `$$`, which the agent would replace. `$HOME` stays readable.
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     let mut escaped = String::new();
     for char in text.chars() {
         if matches!(char, '$' | '(') && escaped.ends_with('$') {

@@ -4,6 +4,7 @@ use super::Options;
 use super::line::{self, Dialect, Line};
 use super::machine::{self, Machine};
 use crate::verbs::command_pod::CommandPod;
+use crate::verbs::import::name_part;
 use anyhow::{Context as _, Result, ensure};
 use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
@@ -289,17 +290,6 @@ fn prefix(name: &str) -> String {
         prefix.replace_range(PREFIX_MAX - digest.len().., &digest);
     }
     prefix
-}
-
-/// The letters and digits of a text, as a part of a DNS label.
-fn name_part(text: &str, length_max: usize) -> Option<String> {
-    let words = text.split(|char: char| !char.is_ascii_alphanumeric());
-    let mut name = words
-        .filter(|word| !word.is_empty())
-        .collect::<Vec<_>>()
-        .join("-");
-    name.truncate(length_max);
-    (!name.is_empty()).then(|| name.trim_end_matches('-').to_ascii_lowercase())
 }
 
 #[cfg(test)]

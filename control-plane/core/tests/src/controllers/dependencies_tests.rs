@@ -33,6 +33,13 @@ fn pods(fixture: &mut Fixture, kind: Kind, name: &str) -> Vec<String> {
     open.map(|found| found.metadata().name.clone()).collect()
 }
 
+fn scale(fixture: &mut Fixture, name: &str, replicas: i32) {
+    fixture.update::<Deployment>(name, |found| {
+        found.spec.get_or_insert_default().replicas = Some(replicas)
+    });
+    fixture.settle();
+}
+
 fn hangs(fixture: &Fixture) -> Option<String> {
     deployment::hangs(&fixture.get::<Deployment>("web")).map(|said| said.message.clone())
 }
@@ -94,6 +101,40 @@ fn a_rollout_waits_for_its_migration_but_a_replacement_does_not() {
     fixture.settle();
     migrate(&mut fixture, "second", 0);
     assert_eq!((sets(&mut fixture), hangs(&fixture)), (3, None));
+}
+
+#[test]
+fn a_deployment_has_started_when_only_its_latest_pods_run_or_it_wants_none() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(&workload(Kind::Deployment, "db", "v1", ""));
+    let old = pods(&mut fixture, Kind::Deployment, "db").remove(0);
+    fixture.run(&old);
+    fixture.apply(&workload(Kind::Deployment, "db", "v2", ""));
+    fixture.settle();
+    fixture.apply(&workload(Kind::Job, "web", "x", "deployment/db=started"));
+    assert_eq!(pods(&mut fixture, Kind::Job, "web").len(), 0);
+    scale(&mut fixture, "db", 0);
+    fixture.stop_all();
+    assert_eq!(pods(&mut fixture, Kind::Job, "web").len(), 1);
+}
+
+#[test]
+fn a_rollout_that_has_begun_goes_on_and_one_that_waits_can_be_scaled() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(&workload(Kind::Deployment, "web", "v1", ""));
+    let old = pods(&mut fixture, Kind::Deployment, "web").remove(0);
+    fixture.run(&old);
+    fixture.apply(&workload(Kind::Deployment, "web", "v2", ""));
+    let mut new = pods(&mut fixture, Kind::Deployment, "web");
+    new.retain(|name| *name != old);
+    fixture.apply(&workload(Kind::Deployment, "web", "v2", "job/missing"));
+    fixture.run(&new[0]);
+    assert_eq!(pods(&mut fixture, Kind::Deployment, "web"), new);
+    let next = workload(Kind::Deployment, "web", "v3", "job/next");
+    fixture.apply(&next.replace("selector:", "strategy: {type: Recreate}, selector:"));
+    scale(&mut fixture, "web", 2);
+    assert_eq!(pods(&mut fixture, Kind::Deployment, "web").len(), 2);
+    assert_eq!(fixture.snapshot().count(Kind::ReplicaSet), 2);
 }
 
 #[test]

@@ -85,6 +85,11 @@ fn keys_keep_their_meaning() {
             json!(false),
         ),
         (
+            "security_opt: [no-new-privileges], privileged: true",
+            "/securityContext",
+            json!({"privileged": true}),
+        ),
+        (
             "cpus: 0.5",
             "/resources",
             json!({"limits": {"cpu": "0.5"}, "requests": {"cpu": "0"}}),
@@ -180,6 +185,12 @@ fn nothing_is_dropped_in_silence() {
         ("user: www-data", true, "needs a number"),
         ("network_mode: 'service:b'", true, "its own pod"),
         ("ports: [{target: 22, published: '22'}]", true, "need port 22"),
+        (
+            "depends_on: {b: {condition: service_started}}, ports: [{target: 1, published: 80}]}, \
+             b: {image: x, ports: [{target: 2, published: 80}]",
+            true,
+            "b also publishes port 80",
+        ),
         ("secrets: [{source: s}]", true, "external"),
         ("command: 1", true, "cannot read command"),
     ] {
@@ -203,6 +214,7 @@ fn credentials_go_into_a_secret() {
         ("URL", "postgres://u:p@db/x", true),
         ("URL", "host=db Password=a", true),
         ("URL", "postgres://u@db:1/x", false),
+        ("PEM", "-----BEGIN PRIVATE KEY-----", true),
         ("DB_PASSWORD_FILE", "/run/a", false),
         ("KEYCLOAK_HOST", "a", false),
     ] {

@@ -102,6 +102,7 @@ const CONTROLLERS: Layers = &[
         "node_lifecycle",
         "notifications",
         "object_limit",
+        "dependencies",
         "ownership",
         "persistent_volume",
         "pod_changes",

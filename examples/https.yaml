@@ -80,7 +80,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: main
-          image: traefik:v3.7.1
+          image: traefik:v3.7.9
           args:
             - --entryPoints.web.address=:8880
             - --entryPoints.web.http.redirections.entryPoint.to=:443

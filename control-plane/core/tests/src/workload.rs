@@ -76,6 +76,21 @@ const LASTING: [(&str, &str); 7] = [
     ),
 ];
 
+/// Sometimes makes the object with this number wait for the object before it.
+fn order_annotations(pick: &mut impl FnMut(usize) -> usize, number: u32) -> String {
+    match pick(4) {
+        0 => format!(", annotations: {{bosun.dev/after: x{}=finished}}", number - 1),
+        1 => {
+            let dependency = ["job/x", "deployment/x"][pick(2)];
+            format!(
+                ", annotations: {{bosun.dev/depends-on: {dependency}{}}}",
+                number - 1
+            )
+        }
+        _ => String::new(),
+    }
+}
+
 /// A disruption budget, a pod, or an object of a kind that makes pods, called `x` and this number.
 pub(crate) fn manifest(random: &mut u64, number: u32) -> String {
     let mut pick = |of: usize| usize::try_from(next_random(random) % of as u64).unwrap_or(0);
@@ -109,17 +124,7 @@ pub(crate) fn manifest(random: &mut u64, number: u32) -> String {
         8 => format!("{counts}, managedBy: example.com/somebody"),
         _ => format!("{counts}, ttlSecondsAfterFinished: 30"),
     };
-    let annotations = match pick(4) {
-        0 => format!(", annotations: {{bosun.dev/after: x{}=finished}}", number - 1),
-        1 => {
-            let dependency = ["job/x", "deployment/x"][pick(2)];
-            format!(
-                ", annotations: {{bosun.dev/depends-on: {dependency}{}}}",
-                number - 1
-            )
-        }
-        _ => String::new(),
-    };
+    let annotations = order_annotations(&mut pick, number);
     let metadata = format!("metadata: {{name: x{number}{annotations}}}");
     let policy = ["Allow", "Forbid", "Replace"][pick(3)];
     match pick(8) {

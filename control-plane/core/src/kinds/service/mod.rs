@@ -80,7 +80,7 @@ impl Rules for Service {
         Check::collect(|check| {
             check.at("metadata", |check| validation::check_aliases(check, self));
             check.at("spec", |check| {
-                validation::check_spec(check, spec(self), has_all_ports)
+                validation::check_spec(check, spec(self), has_all_ports);
             });
         })
     }

@@ -35,7 +35,7 @@ fn pods(fixture: &mut Fixture, kind: Kind, name: &str) -> Vec<String> {
 
 fn scale(fixture: &mut Fixture, name: &str, replicas: i32) {
     fixture.update::<Deployment>(name, |found| {
-        found.spec.get_or_insert_default().replicas = Some(replicas)
+        found.spec.get_or_insert_default().replicas = Some(replicas);
     });
     fixture.settle();
 }

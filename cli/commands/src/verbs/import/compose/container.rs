@@ -89,7 +89,7 @@ fn variables(service: &mut Service) -> (Vec<Value>, BTreeMap<String, String>) {
                 "the variable {name} has no value here, and is left out; set it for the import"
             )),
             Some(value) if fits_secret && is_credential(&name, &value) => {
-                drop(credentials.insert(name, value))
+                credentials.insert(name, value);
             }
             Some(value) => plain.push(json!({"name": name, "value": literal(&value)})),
         }

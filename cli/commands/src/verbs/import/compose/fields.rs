@@ -132,7 +132,7 @@ pub(super) fn remaining(fields: &Value, prefix: &str) -> Vec<String> {
             _ if key.starts_with("x-") => {}
             Value::Null | Value::Bool(false) => {}
             Value::Object(inner) if is_section || inner.is_empty() => {
-                paths.extend(remaining(value, &format!("{path}.")))
+                paths.extend(remaining(value, &format!("{path}.")));
             }
             _ => paths.push(path),
         }

@@ -247,19 +247,8 @@ impl Storage<'_> {
                     pod.mount_claim(FILES_CLAIM, mount, Some(sub_path));
                 }
                 Ok(found @ (Found::LargeFile | Found::Directory { is_empty: false })) => {
-                    let user = container["securityContext"]["runAsUser"].as_u64();
-                    // With `/.`, a repeated command does not put a directory inside its first copy.
-                    let content = if matches!(found, Found::LargeFile) {
-                        ""
-                    } else {
-                        "/."
-                    };
-                    let mut words = vec![
-                        format!("{source}{content}"),
-                        format!("pvc/{FILES_CLAIM}:{sub_path}"),
-                    ];
-                    words.extend(user.map(|user| format!("--user={user}")));
-                    self.copies.entry(path.to_owned()).or_insert(words);
+                    let arguments = || copy_arguments(source, &found, sub_path, container);
+                    self.copies.entry(path.to_owned()).or_insert_with(arguments);
                     pod.needs_copy = true;
                     pod.mount_claim(FILES_CLAIM, mount, Some(sub_path));
                 }
@@ -384,4 +373,21 @@ fn holds_key(name: &str, bytes: &[u8]) -> bool {
     is_credential(name, "-")
         || text.contains("PRIVATE KEY-----")
         || settings.any(|(name, value)| is_name(name) && is_credential(name, value.trim()))
+}
+
+/// The arguments of the `bosun cp` that brings a mounted file or directory into the claim, as the container's user.
+fn copy_arguments(source: &str, found: &Found, sub_path: &str, container: &Value) -> Vec<String> {
+    // With `/.`, a repeated command does not put a directory inside its first copy.
+    let content = if matches!(found, Found::LargeFile) {
+        ""
+    } else {
+        "/."
+    };
+    let user = container["securityContext"]["runAsUser"].as_u64();
+    let mut words = vec![
+        format!("{source}{content}"),
+        format!("pvc/{FILES_CLAIM}:{sub_path}"),
+    ];
+    words.extend(user.map(|user| format!("--user={user}")));
+    words
 }

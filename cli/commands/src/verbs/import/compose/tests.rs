@@ -54,6 +54,17 @@ fn reference(object: &Value) -> String {
     )
 }
 
+/// Checks that the keys of a service give its container this value, without a warning.
+fn check_container(keys: &str, pointer: &str, expected: &Value) {
+    let converted = import(&format!("a: {{image: x, {keys}}}"));
+    assert_eq!(
+        field(&converted, "Deployment", &format!("{CONTAINER}{pointer}")),
+        *expected,
+        "{keys}"
+    );
+    assert_eq!([converted.warnings, converted.errors].concat(), [""; 0], "{keys}");
+}
+
 #[test]
 fn keys_keep_their_meaning() {
     for (keys, pointer, expected) in [
@@ -106,6 +117,19 @@ fn keys_keep_their_meaning() {
         ),
         ("stop_signal: int", "/lifecycle/stopSignal", json!("SIGINT")),
         (
+            "x-own: 1, expose: ['1']",
+            "/imagePullPolicy",
+            json!("IfNotPresent"),
+        ),
+    ] {
+        check_container(keys, pointer, &expected);
+    }
+}
+
+#[test]
+fn health_checks_become_probes() {
+    for (keys, pointer, expected) in [
+        (
             "healthcheck: {test: [CMD, a], interval: 1m0.5s}",
             "/readinessProbe/periodSeconds",
             json!(61),
@@ -130,19 +154,8 @@ fn keys_keep_their_meaning() {
             "/readinessProbe",
             Value::Null,
         ),
-        (
-            "x-own: 1, expose: ['1']",
-            "/imagePullPolicy",
-            json!("IfNotPresent"),
-        ),
     ] {
-        let converted = import(&format!("a: {{image: x, {keys}}}"));
-        assert_eq!(
-            field(&converted, "Deployment", &format!("{CONTAINER}{pointer}")),
-            expected,
-            "{keys}"
-        );
-        assert_eq!([converted.warnings, converted.errors].concat(), [""; 0], "{keys}");
+        check_container(keys, pointer, &expected);
     }
 }
 

@@ -36,7 +36,7 @@ const CANCELLED_CALL_MEMORY: Duration = Duration::from_secs(30);
 const CANCELLED_CALLS_MAX: usize = 1_500;
 
 /// How the audit log names our programs. It has the version of Bosun, which is not the version of this crate.
-const USER_AGENT: &str = "bosun/0.5.0";
+const USER_AGENT: &str = "bosun/0.6.0";
 
 /// An address list that cannot be used.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

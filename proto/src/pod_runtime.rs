@@ -1,5 +1,5 @@
 //! Whether a pod runs from its images or as host processes. The scheduler, admission and the agent share this rule, and
-//! docs/use/images.md has it as a table. Only the agent can find out whether its node has a pod's programs, and whether an
+//! docs/reference/images.md has it as a table. Only the agent can find out whether its node has a pod's programs, and whether an
 //! image has an entrypoint.
 
 use crate::core_v1::{Container, Pod, PodCondition, PodSpec};

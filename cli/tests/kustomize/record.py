@@ -2,7 +2,7 @@
 """Records what `kustomize build` makes of the cases of edges.yaml, endings.py and generate.py.
 
 cli/commands/src/manifest/kustomization/recorded_tests.rs compares Bosun with the recording.
-Needs kustomize on the PATH, and PyYAML. docs/use/kustomize.md has the commands.
+Needs kustomize on the PATH, and PyYAML. docs/reference/clients.md has the commands.
 """
 
 import argparse

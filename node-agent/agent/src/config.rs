@@ -62,7 +62,7 @@ pub struct Config {
     pub shutdown: Shutdown,
 }
 
-/// How the pods of a node reach Services (docs/operate/network.md).
+/// How the pods of a node reach Services (docs/reference/network.md).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetworkMode {
     /// They do not.

@@ -1,4 +1,4 @@
-//! The report of a trial, as data. Its JSON is a promise to scripts (docs/use/chaos.md).
+//! The report of a trial, as data. Its JSON is a promise to scripts (docs/reference/chaos.md).
 
 use std::collections::BTreeMap;
 

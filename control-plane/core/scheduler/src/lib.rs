@@ -10,7 +10,7 @@
 //! pods wait.
 //!
 //! `filters` say which nodes are suitable and why the others are not, `scores` which suitable node is best. [`quota_line`] keeps the same
-//! order among pods that a quota does not allow yet. For both, `reservation` says who may use reserved room. docs/use/queue.md has the
+//! order among pods that a quota does not allow yet. For both, `reservation` says who may use reserved room. docs/reference/scheduling.md has the
 //! rules of the queue.
 
 mod anti_affinity;

@@ -1,5 +1,5 @@
 //! Chooses what happens to a pod when its node is cut off. The choice is recorded in the pod's status when the pod gets its
-//! node, so that the servers and the agent follow the same one. docs/guides/lost-node.md has the table.
+//! node, so that the servers and the agent follow the same one. docs/reference/node-loss.md has the table.
 
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{

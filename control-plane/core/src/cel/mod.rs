@@ -1,5 +1,5 @@
 //! The Common Expression Language (CEL) as Kubernetes configures it, for the rules of custom resources, match conditions and
-//! admission policies. docs/use/rules.md has the functions and the limits.
+//! admission policies. docs/reference/extending.md has the functions and the limits.
 //!
 //! The interpreter is our own, because expressions come from users and run on the leader. The crate `cel` (0.16) counts only
 //! iterations, so a short rule can take all memory. Its parser overflows the stack on long chains, and it checks no types.

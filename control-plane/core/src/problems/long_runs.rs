@@ -1,4 +1,4 @@
-//! The problem of a CronJob whose run takes far longer than its runs do. docs/use/history.md gives the rule, and
+//! The problem of a CronJob whose run takes far longer than its runs do. docs/reference/jobs.md gives the rule, and
 //! `long_run_tests.rs` measures its false alarms.
 
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Which volume a PersistentVolumeClaim gets, what the claims of a pod mean for its node, and when data may be deleted. Pure, for
-//! the scheduler, for admission and for the controller of volumes. docs/use/volumes.md says why no data is deleted by mistake.
+//! the scheduler, for admission and for the controller of volumes. docs/design/volume-swap.md says why no data is deleted by mistake.
 
 pub mod backups;
 mod binding;

@@ -1,4 +1,4 @@
-//! The devices of a node, and which pod has which (docs/use/devices.md). The scheduler only counts devices; the agent chooses them.
+//! The devices of a node, and which pod has which (docs/reference/node-resources.md). The scheduler only counts devices; the agent chooses them.
 //!
 //! [`option`] reads `--resource`, [`discovery`] adds the devices of the machine, [`assignment`] gives devices to pods, and [`grant`]
 //! says what a container needs to use its devices.

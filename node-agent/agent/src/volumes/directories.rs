@@ -1,5 +1,5 @@
 //! The directories of PersistentVolumes on this node: creates them, and moves them away when a server says so. Never removes what it
-//! does not know. docs/use/volumes.md has the rules, and why they are enough.
+//! does not know. docs/design/volume-swap.md has the rules, and why they are enough.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

@@ -11,7 +11,7 @@ use super::gangs::{is_just_bound, seen_pods};
 use crate::evidence::{Evidence, Notes};
 use crate::workload::queue::{LARGE, NODES_MAX, SMALL};
 
-/// After a wait of this length, a reservation may lend its room (docs/use/queue.md).
+/// After a wait of this length, a reservation may lend its room (docs/reference/scheduling.md).
 const LOAN_SECONDS_MIN: i64 = 60;
 
 pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {

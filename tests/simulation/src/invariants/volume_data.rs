@@ -1,7 +1,7 @@
 //! The data of a volume goes only after somebody has deleted its claim, never if the policy of the volume is Retain,
 //! and never while a container uses it.
 //!
-//! docs/use/volumes.md says why this holds: an agent gets the order to remove the data only when the claim is gone, the
+//! docs/design/volume-swap.md says why this holds: an agent gets the order to remove the data only when the claim is gone, the
 //! claim goes only when all pods with it have finished, and a pod has finished only when its containers have ended. The
 //! order begins with a write after which no policy changes, and nobody here changes a policy from Retain to Delete.
 

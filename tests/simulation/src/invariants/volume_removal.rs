@@ -1,6 +1,6 @@
 //! A volume that is gone has left no data: it goes when its agent has reported that the data is removed.
 //!
-//! The exceptions of docs/use/volumes.md do not occur here, because nobody deletes nodes or volumes.
+//! The exceptions of docs/reference/volumes.md do not occur here, because nobody deletes nodes or volumes.
 
 use std::collections::BTreeSet;
 

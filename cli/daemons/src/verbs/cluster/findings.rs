@@ -5,7 +5,7 @@ use super::machine::Machine;
 
 /// The oldest kernel that the built-in runtime supports (docs/use/images.md).
 const KERNEL_MIN: (u32, u32) = (5, 11);
-/// Servers count a clock as wrong if it differs by more (docs/start/servers.md).
+/// Servers count a clock as wrong if it differs by more (docs/reference/servers.md).
 const CLOCK_DIFFERENCE_SECONDS_MAX: i64 = 10;
 
 /// One thing that is wrong with a machine.

@@ -1,7 +1,7 @@
 //! The DaemonSet controller: keeps a pod on each node that its template fits.
 //!
 //! Its pods name their node in their affinity, and the scheduler assigns them there when there is room. They also run on
-//! cordoned nodes, and stay on nodes that are not heard, see docs/guides/lost-node.md.
+//! cordoned nodes, and stay on nodes that are not heard, see docs/reference/node-loss.md.
 //!
 //! A key is a DaemonSet. One transaction changes the pods, the revisions and the status. It fails if the DaemonSet has
 //! changed.

@@ -2,7 +2,7 @@
 //! gone.
 //!
 //! A key is a claim or a volume. The scheduler binds claims that wait for their first pod, in the transaction that assigns the pod.
-//! Agents create and remove directories. docs/use/volumes.md says why no data is deleted by mistake.
+//! Agents create and remove directories. docs/design/volume-swap.md says why no data is deleted by mistake.
 
 mod claim;
 mod volume;

@@ -1,4 +1,4 @@
-//! The rules of docs/use/queue.md, for single pods without deadlines on one node with one resource, before any room is lent.
+//! The rules of docs/reference/scheduling.md, for single pods without deadlines on one node with one resource, before any room is lent.
 //! [`super::queue_model_cluster`] has the other cases.
 
 use std::cmp::Reverse;

@@ -9,7 +9,7 @@ use crate::properties::cases;
 
 /// No work takes longer, unless it waits for other work.
 const WORK_SECONDS_MAX: i64 = 150;
-/// The T of docs/use/queue.md. The model notices a start and an end up to one tick late.
+/// The T of docs/reference/scheduling.md. The model notices a start and an end up to one tick late.
 const RUN_SECONDS_MAX: i64 = WORK_SECONDS_MAX + 2 * TICK_SECONDS;
 
 fn work(pods: usize, cpus: usize) -> Work {
@@ -84,7 +84,7 @@ fn check_progress(mut cluster: Cluster, works: Vec<Work>) -> usize {
     cluster.runs.len()
 }
 
-/// Submits work among endless streams, and checks both bounds of docs/use/queue.md.
+/// Submits work among endless streams, and checks both bounds of docs/reference/scheduling.md.
 fn check_bound(mut cluster: Cluster, streams: Vec<Work>, large: Work) {
     for stream in streams {
         cluster.submit(Work {

@@ -37,10 +37,7 @@ pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String
         "stdin": service.take::<Option<bool>>("stdin_open"),
         "tty": service.take::<Option<bool>>("tty"),
     });
-    let sysctls: BTreeMap<String, Value> = service.take("sysctls");
-    let sysctls = sysctls
-        .iter()
-        .map(|(name, value)| json!({"name": name, "value": text_of(value)}));
+    let sysctls = sysctls(service);
     let groups: Vec<Value> = service.take("group_add");
     let groups: Vec<_> = groups
         .iter()
@@ -54,11 +51,22 @@ pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String
         // Variables such as DB_PORT=tcp://... would mislead many programs.
         "enableServiceLinks": false,
         "os": {"name": signal.map(|_| "linux")},
-        "securityContext": {"sysctls": sysctls.collect::<Vec<_>>(), "supplementalGroups": groups},
+        "securityContext": {"sysctls": sysctls, "supplementalGroups": groups},
         "hostPID": shares_processes(service).then_some(true),
         "terminationGracePeriodSeconds": seconds(service, "stop_grace_period"),
     });
     (pod, credentials)
+}
+
+fn sysctls(service: &mut Service) -> Vec<Value> {
+    let mut sysctls = Vec::new();
+    for (name, value) in service.take::<BTreeMap<String, Value>>("sysctls") {
+        if !bosun_proto::sysctls::SAFE.contains(&name.as_str()) {
+            service.warn(&format!("nodes ignore the sysctl {name}; if the service needs it, set it in a privileged init container"));
+        }
+        sysctls.push(json!({"name": name, "value": text_of(&value)}));
+    }
+    sysctls
 }
 
 fn literals(words: &[String]) -> Vec<String> {
@@ -234,6 +242,10 @@ fn shares_processes(service: &mut Service) -> bool {
 fn probes(service: &mut Service) -> (Value, Value) {
     let test: Vec<String> = service.take("healthcheck.test");
     let is_disabled: bool = service.take("healthcheck.disable");
+    // The other keys then adjust the image's check, which pods never run. They stay in the service, so each gets a warning.
+    if test.is_empty() && !is_disabled {
+        return (Value::Null, Value::Null);
+    }
     // The defaults are Docker's.
     let interval = seconds(service, "healthcheck.interval").unwrap_or(30).max(1);
     let start_interval = seconds(service, "healthcheck.start_interval").unwrap_or(5).max(1);

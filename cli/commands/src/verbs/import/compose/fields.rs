@@ -16,6 +16,10 @@ const ADVICE: &[(&str, &str)] = &[
     ("deploy.update_config", "set the strategy of the Deployment"),
     ("develop", "keep using Compose for development"),
     (
+        "healthcheck.",
+        "pods ignore the image's HEALTHCHECK, so add a healthcheck.test",
+    ),
+    (
         "devices",
         "mount the device as a hostPath, in a privileged container",
     ),

@@ -160,6 +160,25 @@ fn health_checks_become_probes() {
 }
 
 #[test]
+fn settings_without_an_effect_get_a_warning() {
+    for (keys, expected) in [
+        ("healthcheck: {interval: 5s}", "healthcheck.interval is left out"),
+        (
+            "sysctls: {net.ipv4.ip_forward: '1'}",
+            "ignore the sysctl net.ipv4.ip_forward",
+        ),
+    ] {
+        let warnings = import(&format!("a: {{image: x, {keys}}}")).warnings;
+        assert!(
+            warnings.iter().any(|warning| warning.contains(expected)),
+            "{warnings:?}"
+        );
+    }
+    let safe = import("a: {image: x, sysctls: {net.ipv4.tcp_syncookies: '1'}}");
+    assert_eq!(safe.warnings, [""; 0]);
+}
+
+#[test]
 fn nothing_is_dropped_in_silence() {
     let socket = "volumes: [{type: bind, source: /var/run/docker.sock, target: /s}]";
     for (keys, is_error, expected) in [

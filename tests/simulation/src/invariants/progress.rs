@@ -62,15 +62,24 @@ fn priority(pod: &Pod) -> i32 {
 }
 
 /// The names of the pods that were bound to a node while `waiting` had reserved it. Pods with a higher priority may do that, and so may
-/// the replacement of a lost pod and a pod with an older reservation.
+/// the replacement of a lost pod, a pod with an older reservation, and a pod that takes only what `waiting` would leave over.
 fn borrowers<'a>(notes: &'a Notes, waiting: &Pod) -> BTreeSet<&'a String> {
     let (mut reserved, mut borrowers) = ("", BTreeSet::new());
     let (mut first_of_owner, mut unbound) = (BTreeMap::new(), BTreeSet::new());
     let mut older_holders = BTreeSet::new();
+    // The pods that have been bound so far, and never end.
+    let mut staying = BTreeSet::new();
     for other in seen_pods(notes).into_values() {
         let (metadata, node) = (other.metadata(), &pod::spec(other).node_name);
         let owner = controller_of(metadata).map(|owner| &owner.uid);
         let is_replacement = *first_of_owner.entry(owner).or_insert(&metadata.uid) != &metadata.uid;
+        let stays = notes
+            .standstill
+            .iter()
+            .any(|last| last.metadata().uid == metadata.uid);
+        if stays && !node.is_empty() {
+            staying.insert(&metadata.uid);
+        }
         if metadata.uid == waiting.metadata().uid {
             reserved = &pod::status(other).nominated_node_name;
         } else if node.is_empty() {
@@ -85,6 +94,7 @@ fn borrowers<'a>(notes: &'a Notes, waiting: &Pod) -> BTreeSet<&'a String> {
             && !is_replacement
             && !older_holders.contains(&metadata.uid)
             && priority(other) <= priority(waiting)
+            && !fits(notes, waiting, node, |pod| staying.contains(&pod.metadata().uid))
         {
             borrowers.insert(&metadata.name);
         }

@@ -155,11 +155,14 @@ impl JobRecords {
     }
 
     async fn keep(&self, records: Vec<JobRecord>) {
+        if records.is_empty() {
+            return;
+        }
         let now = self.host.clock.wall();
+        // A store without new records may have some that wait for free space. After a restart, the server records only the Jobs that
+        // ended after the latest record of either store.
         for (store, records) in self.by_store(records) {
-            if !records.is_empty() {
-                store.with(move |files| files.keep(&records, now)).await;
-            }
+            store.with(move |files| files.keep(&records, now)).await;
         }
     }
 

@@ -86,6 +86,50 @@ async fn each_job_has_one_record() {
     assert_eq!(names(&records, latest).await, ["c"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn records_wait_while_the_disk_is_full() {
+    let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let replica = leading(&host).await;
+    let open = || {
+        let others = PeerServers::new(replica.clone(), &host, String::new());
+        JobRecords::new(&host, &replica, Path::new("/data"), others)
+    };
+    let record = |name: &str, cron_job: &str| JobRecord {
+        metadata: Some(ObjectMeta {
+            resource_version: "1".to_owned(),
+            ..metadata(name, "default")
+        }),
+        cron_job: cron_job.to_owned(),
+        ..JobRecord::default()
+    };
+    let of_nightly = async |records: &JobRecords| {
+        let request = FindJobRecordsRequest {
+            namespace: "default".to_owned(),
+            cron_job: "nightly".to_owned(),
+            ..FindJobRecordsRequest::default()
+        };
+        let found = records.find(request, 1).await.records;
+        let names = found.iter().map(|record| namespace_and_name(record).1.to_owned());
+        let mut names: Vec<_> = names.collect();
+        names.sort();
+        names
+    };
+
+    let records = open();
+    disk.set_capacity(Some(disk.used()));
+    records.keep(vec![record("a", "nightly")]).await;
+    records.keep(vec![record("b", "nightly")]).await;
+    assert!(of_nightly(&open()).await.is_empty());
+    assert_eq!(of_nightly(&records).await, ["a", "b"]);
+    let job = Key::new(bosun_proto::Kind::Job, "default", "a");
+    assert!(!records.certainly_lacks(&job, 0).await);
+
+    disk.set_capacity(None);
+    records.keep(vec![record("other", "")]).await;
+    assert_eq!(of_nightly(&records).await, ["a", "b"]);
+    assert_eq!(of_nightly(&open()).await, ["a", "b"]);
+}
+
 #[test]
 fn records_survive_a_power_failure() {
     let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);

@@ -1,5 +1,5 @@
 //! The files with records on one server: their names, and the index of what they contain. If the disk fails, records
-//! are lost, and nothing else.
+//! are lost, and nothing else. If it is only full, durable records wait in memory.
 //!
 //! Many records share a file and, if they are durable, a sync. A file and two syncs for each of thousands of short pods would slow
 //! down the raft log on the same disk. Checksums reveal records that are incomplete after a power failure.
@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::marker::PhantomData;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,12 +19,12 @@ use super::frame::{self, RecordPosition};
 use super::retention::{FREE_BYTES_MIN, FileExtent, Retention};
 
 /// A message that files hold.
-pub(crate) trait FileRecord: Message + Default + 'static {
+pub(crate) trait FileRecord: Message + Clone + Default + 'static {
     /// The end of file names. Before it are a number and the time of the first record, in seconds.
     const SUFFIX: &'static str;
     /// Whether the oldest records are removed, and no new ones are kept, while the disk has less than [`FREE_BYTES_MIN`] left.
     const GIVES_WAY: bool;
-    /// Whether the records survive a power failure.
+    /// Whether the records survive a power failure and a full disk.
     const IS_DURABLE: bool;
 
     /// Hashes of the names by which records are found. To save memory, only the record has the names.
@@ -43,7 +42,8 @@ pub(crate) struct RecordFiles<R> {
     /// An earlier write failed, and that was logged.
     failing: bool,
     complete_since: Option<WallTime>,
-    records: PhantomData<fn() -> R>,
+    /// Durable records for which the disk had no space. They are newer than all files, and are written with the next records.
+    unwritten: Vec<R>,
 }
 
 struct RecordFile {
@@ -98,7 +98,7 @@ impl<R: FileRecord> RecordFiles<R> {
             next_number: 0,
             failing: false,
             complete_since: None,
-            records: PhantomData,
+            unwritten: Vec::new(),
         };
         // The folder does not exist before the first write.
         for name in store.disk.list(directory).unwrap_or_default() {
@@ -141,8 +141,15 @@ impl<R: FileRecord> RecordFiles<R> {
         self.complete_since
     }
 
-    /// Stores records. If the disk fails, they are lost.
+    /// Stores records, after those that have waited for free space. If the disk fails in another way, they are lost.
     pub(crate) fn keep(&mut self, records: &[R], now: WallTime) {
+        let mut waiting = std::mem::take(&mut self.unwritten);
+        let records = if waiting.is_empty() {
+            records
+        } else {
+            waiting.extend_from_slice(records);
+            waiting.as_slice()
+        };
         if records.is_empty() {
             return;
         }
@@ -159,7 +166,11 @@ impl<R: FileRecord> RecordFiles<R> {
                     tracing::warn!(%directory, %error, "cannot keep records of ended containers or Jobs");
                 }
                 self.failing = true;
-                self.complete_since = Some(now);
+                if R::IS_DURABLE && error.kind() == io::ErrorKind::StorageFull {
+                    self.unwritten = records.to_vec();
+                } else {
+                    self.complete_since = Some(now);
+                }
             }
         }
     }
@@ -249,10 +260,11 @@ impl<R: FileRecord> RecordFiles<R> {
 
     /// Whether the index has a record with such keys.
     pub(crate) fn has(&self, is_wanted: impl Fn(&[u64; 2]) -> bool) -> bool {
-        self.files
-            .iter()
-            .flat_map(|file| &file.records)
-            .any(|record| is_wanted(&record.keys))
+        let written = self.files.iter().flat_map(|file| &file.records);
+        written
+            .map(|record| record.keys)
+            .chain(self.unwritten.iter().map(R::keys))
+            .any(|keys| is_wanted(&keys))
     }
 
     /// Reads the records that have such keys, the newest first, until `take` breaks off.
@@ -261,6 +273,11 @@ impl<R: FileRecord> RecordFiles<R> {
         is_wanted: impl Fn(&[u64; 2]) -> bool,
         mut take: impl FnMut(R) -> ControlFlow<()>,
     ) {
+        for record in self.unwritten.iter().rev() {
+            if is_wanted(&record.keys()) && take(record.clone()).is_break() {
+                return;
+            }
+        }
         for file in self.files.iter().rev() {
             let mut open = None;
             let wanted = file.records.iter().rev().filter(|record| is_wanted(&record.keys));

@@ -63,36 +63,28 @@ pub(super) async fn due_together(cluster: &mut ScaleCluster) -> anyhow::Result<F
     )]))
 }
 
-/// Kills the leader again and again, and checks that no due time of so many CronJobs is missed or doubled.
+/// Kills the leader again and again, and checks that no due time of so many CronJobs is missed or doubled. Stops at the first
+/// that is, because an overloaded cluster recovers more slowly from each death.
 pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster, count: usize) -> anyhow::Result<Figures> {
     create(cluster, count, STEADY_SCHEDULE).await?;
     let mut jobs = cluster.client().follow(Query::new(Kind::Job, NAMESPACE));
     let mut started = StartedJobs::default();
-    let deaths = async {
-        for _ in 0..DEATHS {
-            let leader = cluster.servers.leader().await?;
-            cluster
-                .replace_server(leader, Failure::Crash, Duration::ZERO)
-                .await?;
-        }
-        anyhow::Ok(())
-    };
-    tokio::pin!(deaths);
-    loop {
-        tokio::select! {
-            done = &mut deaths => break done?,
-            step = jobs.next() => started.observe(&step?),
-        }
+    for deaths in 1..=DEATHS {
+        let leader = cluster.servers.leader().await?;
+        let replaced = cluster.replace_server(leader, Failure::Crash, Duration::ZERO);
+        started.observe_during(&mut jobs, replaced).await?;
+        // The first deaths can be over before all CronJobs were due.
+        let expected = if deaths == DEATHS { count } else { started.0.len() };
+        let (missed, doubled) = started.compare(expected, PERIOD_SECONDS);
+        ensure!(
+            missed + doubled == 0,
+            "after {deaths} deaths and {} Jobs, {missed} due times were missed, {doubled} doubled",
+            started.jobs()
+        );
     }
-    let (missed, doubled) = started.compare(count, PERIOD_SECONDS);
-    let due_times: usize = started.0.values().map(BTreeSet::len).sum();
-    ensure!(
-        missed + doubled == 0,
-        "{due_times} Jobs were created; {missed} due times were missed, {doubled} doubled"
-    );
     Ok(Figures::from([(
         Figure::CronJobsAndDeaths,
-        format!("{count} CronJobs: none of {due_times}"),
+        format!("{count} CronJobs: none of {}", started.jobs()),
     )]))
 }
 
@@ -129,6 +121,25 @@ impl StartedJobs {
         };
         self.observe(&step?);
         Ok(true)
+    }
+
+    /// Observes Jobs until `work` is done.
+    async fn observe_during<T>(
+        &mut self,
+        jobs: &mut Follow,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        tokio::pin!(work);
+        loop {
+            tokio::select! {
+                done = &mut work => return done,
+                step = jobs.next() => self.observe(&step?),
+            }
+        }
+    }
+
+    fn jobs(&self) -> usize {
+        self.0.values().map(BTreeSet::len).sum()
     }
 
     fn observe(&mut self, step: &Step) {

@@ -4,7 +4,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::manifests::{WAIT, pod, seeing_processes, wait_for};
+use crate::manifests::{WAIT, job, pod, seeing_processes, wait_for};
 use crate::program::spin;
 
 /// The shell's own process id: in a container's command, $$ stands for one $.
@@ -242,6 +242,34 @@ fn a_node_is_cordoned_drained_and_taken_back() {
         format!("node/{node} uncordoned\n")
     );
     cluster.wait_field("pod/later", ".status.phase", "Succeeded");
+}
+
+#[test]
+fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
+    let cluster = Cluster::up();
+    let (node, go) = (cluster.name("nodes"), cluster.place.path("go"));
+    cluster.apply(pod("database", WAIT));
+    cluster.wait_field("pod/database", ".status.phase", "Running");
+    cluster.apply(job("patient", &wait_for(&go)));
+    cluster.wait_field("job/patient", ".status.ready", "1");
+    let drain = format!("drain {node} --force --grace-period=1");
+    cluster
+        .bosun(&format!("{drain} --wait-for-jobs --timeout 1s"))
+        .refused(&["stays cordoned"]);
+
+    let mut waiting = cluster.begin(&format!("{drain} --wait-for-jobs"));
+    waiting.until("Waiting for job/patient");
+    assert!(cluster.get("pod/database")["metadata"]["deletionTimestamp"].is_null());
+    cluster.place.file("go", "");
+    assert!(waiting.end().succeeded().contains("pod/database evicted"));
+    cluster.wait_field("job/patient", ".status.succeeded", "1");
+
+    cluster.ok(&format!("uncordon {node}"));
+    cluster.apply(job("hurried", WAIT));
+    cluster.wait_field("job/hurried", ".status.ready", "1");
+    let warnings = cluster.bosun(&drain).stderr;
+    assert!(warnings.contains("fails job/hurried"), "{warnings}");
+    assert!(!warnings.contains("job/patient"), "{warnings}");
 }
 
 /// Kubernetes' test of the name "Events should be sent by kubelets and the scheduler about pods scheduling and running".

@@ -6,12 +6,14 @@ use super::delete::{AwaitedDeletion, gone};
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use anyhow::{Result, bail};
-use bosun_client::{ApiError, Client, Deleted, Query};
+use bosun_client::{ApiError, Client, Deleted, Query, Step};
 use bosun_core::admission::node_leave::{DrainDecision, DrainOptions};
+use bosun_core::kinds::{self, controller_of};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Resource, meta_v1};
 use clap::Args as ClapArgs;
 use futures::future::try_join_all;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,12 +23,15 @@ const BUDGET_PAUSE: Duration = Duration::from_secs(1);
 /// The arguments of `drain`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  bosun drain worker-1\n  bosun drain worker-1 --force --grace-period 10 --timeout 5m"
+    after_help = "Examples:\n  bosun drain worker-1 --wait-for-jobs\n  bosun drain worker-1 --force --grace-period 10 --timeout 5m"
 )]
 pub struct Args {
     /// The nodes; node/NAME does, too
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
+    /// Let the pods of Jobs finish first, instead of evicting them. An eviction fails a Job that has no retry left
+    #[arg(long)]
+    wait_for_jobs: bool,
     /// Also pods that have no owner: nobody recreates them
     #[arg(long)]
     force: bool,
@@ -54,16 +59,23 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         let node = cordon::node_name(node);
         cordon::set(context, &client, node, true).await?;
         let query = Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}"));
-        let pods = client.list_as::<Pod>(query).await?;
+        let mut pods = client.list_as::<Pod>(query.clone()).await?;
+        pods.retain(|pod| !(args.wait_for_jobs && unfinished_job(pod).is_some()));
         let evicted = choose(context, node, &pods, &args)?;
-        let all = try_join_all(evicted.iter().map(|pod| evict(context, &client, pod, &args)));
+        let all = async {
+            // The Jobs come first, because they may need a database on this node.
+            if args.wait_for_jobs {
+                until_jobs_have_left(context, &client, query).await?;
+            }
+            try_join_all(evicted.iter().map(|pod| evict(context, &client, pod, &args))).await
+        };
         if args.timeout.is_zero() {
             all.await?;
         } else if let Ok(result) = tokio::time::timeout(args.timeout, all).await {
             result?;
         } else {
             bail!(
-                "not all pods of node \"{node}\" were gone after {} s; evicted pods go on ending, pods that a budget holds back \
+                "not all pods of node \"{node}\" were gone after {} s; evicted pods go on ending, all others \
                  keep running, and the node stays cordoned",
                 args.timeout.as_secs()
             );
@@ -83,6 +95,11 @@ fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) 
             DrainDecision::Evicted(warning) => {
                 if let Some(warning) = warning {
                     context.terminal.warning(&format!("deleting {warning}: {name}"));
+                }
+                if let Some(job) = unfinished_job(pod) {
+                    context.terminal.warning(&format!(
+                        "evicting {name} fails job/{job} unless it has a retry left; --wait-for-jobs lets Jobs finish"
+                    ));
                 }
                 evicted.push(Arc::clone(pod));
             }
@@ -115,6 +132,34 @@ fn decide(pod: &Pod, args: &Args) -> DrainDecision {
         delete_emptydir_data: args.delete_emptydir_data,
     };
     options.decide(pod)
+}
+
+/// The name of the pod's Job, unless the pod has finished.
+fn unfinished_job(pod: &Pod) -> Option<&str> {
+    let job = controller_of(pod.metadata()).filter(|owner| owner.kind == Kind::Job.info().kind)?;
+    (!kinds::pod::is_finished(pod)).then_some(&job.name)
+}
+
+/// Waits until no pod of this query is the unfinished pod of a Job, and says once for each Job that it waits for it.
+async fn until_jobs_have_left(context: &CommandContext, client: &Client, query: Query) -> Result<()> {
+    let mut pods = client.follow(query);
+    while !matches!(pods.next().await?, Step::CaughtUp) {}
+    let mut told = BTreeSet::new();
+    loop {
+        let jobs = pods.known().iter().filter_map(|(key, pod)| {
+            let job = unfinished_job(Pod::from_object(pod)?)?;
+            Some(format!("job/{job} in the namespace {}", key.namespace))
+        });
+        let jobs: BTreeSet<String> = jobs.collect();
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        for job in jobs.difference(&told) {
+            context.terminal.note(&format!("Waiting for {job}."));
+        }
+        told = jobs;
+        pods.next().await?;
+    }
 }
 
 /// Ends a pod, as soon as its budgets allow it, and waits until it is gone.
@@ -195,6 +240,7 @@ mod tests {
     fn what_would_be_lost_is_deleted_only_with_leave() {
         let args = |force, data| Args {
             nodes: Vec::new(),
+            wait_for_jobs: false,
             force,
             _ignore_daemonsets: false,
             delete_emptydir_data: data,

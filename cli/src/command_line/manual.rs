@@ -45,14 +45,16 @@ fn page(mut program: Command) -> Result<String> {
         .replace('~', r"\(ti"))
 }
 
-/// All visible commands below a built command, depth first. Their global options and `--help` are hidden.
+/// All visible commands below a built command, depth first. The options that they inherit and `--help` are hidden.
 pub(crate) fn commands_below(parent: &Command) -> Vec<Command> {
     // clap adds `help` to each command that has others, and below it all of these once more.
     let is_visible = |command: &&Command| !command.is_hide_set() && command.get_name() != "help";
     let mut commands = Vec::new();
     for command in parent.get_subcommands().filter(is_visible) {
         commands.push(command.clone().mut_args(|arg| {
-            let is_hidden = arg.is_hide_set() || arg.is_global_set() || arg.get_id() == "help";
+            let is_inherited =
+                arg.is_global_set() && parent.get_arguments().any(|own| own.get_id() == arg.get_id());
+            let is_hidden = arg.is_hide_set() || is_inherited || arg.get_id() == "help";
             arg.hide(is_hidden)
         }));
         commands.extend(commands_below(command));
@@ -73,7 +75,9 @@ mod tests {
         for name in ["bosun supervisor", "bosun servers help"] {
             assert!(!page.contains(&format!(".SS {name}")), "{name}: {page}");
         }
-        assert_eq!(page.matches("The namespace to work in").count(), 1, "{page}");
+        for help in ["The namespace to work in", "How long the invitation is valid"] {
+            assert_eq!(page.matches(help).count(), 1, "{help}: {page}");
+        }
         assert!(page.contains(r"bash > \(ti/.local"), "{page}");
     }
 }

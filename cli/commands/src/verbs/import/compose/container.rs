@@ -17,6 +17,11 @@ const NEVER: u32 = 1_000_000;
 pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String, String>) {
     let (command, args) = command(service);
     let (plain, credentials) = variables(service);
+    if let Some(option) = credential_option(&[&command[..], &args[..]].concat()) {
+        service.warn(&format!(
+            "the value of {option} in its command is in no Secret; put it into a variable of one, and write $(NAME) in the command"
+        ));
+    }
     let (startup_probe, readiness_probe) = probes(service);
     let signal = service
         .take_text(&["stop_signal"])
@@ -87,6 +92,19 @@ fn command(service: &mut Service) -> (Vec<String>, Vec<String>) {
     }
 }
 
+/// The first option in a command that seems to take a credential, as in `--requirepass word`. The command may be a shell's script.
+fn credential_option(command: &[String]) -> Option<String> {
+    let words: Vec<&str> = command.iter().flat_map(|part| part.split([' ', '='])).collect();
+    let option = words.windows(2).find(|pair| {
+        // These begin another option, a file or a variable.
+        let is_literal = !pair[1]
+            .trim_start_matches(['"', '\''])
+            .starts_with(['-', '/', '$']);
+        pair[0].starts_with("--") && is_literal && is_credential(pair[0], pair[1])
+    });
+    option.map(|pair| pair[0].to_owned())
+}
+
 /// The entries of `env`, and the credentials.
 fn variables(service: &mut Service) -> (Vec<Value>, BTreeMap<String, String>) {
     let (mut plain, mut credentials) = (Vec::new(), BTreeMap::new());
@@ -114,6 +132,8 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
     let name = name.to_ascii_uppercase();
     let mut words = name.split(|character: char| !character.is_ascii_alphanumeric());
     let is_named = CREDENTIAL_PARTS.iter().any(|part| name.contains(part))
+        // As REDISCLI_AUTH, but not AUTH_URL.
+        || name.ends_with("AUTH")
         || words.any(|word| CREDENTIAL_ENDINGS.iter().any(|ending| word.ends_with(ending)));
     // As in postgres://user:password@db, also without the scheme.
     let login = value

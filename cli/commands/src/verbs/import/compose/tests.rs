@@ -239,10 +239,28 @@ fn nothing_is_dropped_in_silence() {
 }
 
 #[test]
+fn a_credential_in_a_command_gets_a_warning() {
+    for (command, is_warned) in [
+        ("[redis-server, --requirepass, word]", true),
+        ("[sh, -c, 'serve --api-token=word']", true),
+        ("[sh, -c, 'redis-server --requirepass \"$$WORD\"']", false),
+        ("[serve, --tls-key, /run/key]", false),
+        ("[serve, --no-password, --port, '80']", false),
+        ("[echo, password, word]", false),
+    ] {
+        let warnings = import(&format!("a: {{image: x, command: {command}}}")).warnings;
+        let found = warnings.iter().any(|warning| warning.contains("is in no Secret"));
+        assert_eq!(found, is_warned, "{command}: {warnings:?}");
+    }
+}
+
+#[test]
 fn credentials_go_into_a_secret() {
     for (name, value, is_secret) in [
         ("DB_PASSWORD", "a", true),
         ("apiKey", "a", true),
+        ("REDISCLI_AUTH", "a", true),
+        ("AUTH_URL", "a", false),
         ("URL", "postgres://u:p@db/x", true),
         ("URL", "host=db Password=a", true),
         ("URL", "postgres://u@db:1/x", false),

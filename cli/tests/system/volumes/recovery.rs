@@ -165,14 +165,36 @@ fn a_repository_gets_one_key_and_its_damage_fails_a_backup() {
     cluster.bosun(&format!("exec repository-0 -- sh -c '{damage}'"));
     let output = laptop.refuses("bosun volume backup data-a-0", "The repository is damaged");
     assert_eq!(snapshot_count(cluster, "data-a-0"), 1);
-    for repair in output
+    for packs in output
         .lines()
-        .filter_map(|line| line.trim().strip_prefix("restic repair "))
+        .filter_map(|line| line.trim().strip_prefix("restic repair packs "))
     {
-        cluster.bosun(&format!("volume restic data-a-0 -- repair {repair}"));
+        cluster.bosun(&format!("volume restic data-a-0 -- repair packs {packs}"));
     }
-    cluster.bosun("volume backup data-a-0");
+    // This heals the snapshot of a. The blocks of b are still missing.
+    laptop.refuses("bosun volume backup data-a-0", "The repository is damaged");
+    cluster.bosun("volume restic data-a-0 -- repair snapshots --forget");
+    laptop.says("bosun volume snapshots data-b-0", " partial ");
+    laptop.refuses("bosun volume restore data-b-0", "is partial");
     cluster.bosun("volume restore check --from data-a-0");
+    cluster.bosun("volume backup data-b-0");
+}
+
+#[test]
+fn a_snapshot_from_the_future_fails_backups_and_displaces_none() {
+    let cluster = &Cluster::start(User::Root);
+    let laptop = &cluster.laptop;
+    repositories::start_rest_server(cluster);
+    start_writers(cluster, &["a"]);
+    cluster.bosun("volume backup data-a-0 --secret backups --keep last=1");
+    cluster.bosun("volume restic data-a-0 -- rewrite --forget --new-time '2999-01-01 00:00:00'");
+    let output = laptop.refuses("bosun volume backup data-a-0", "has a later time");
+    assert_eq!(snapshot_count(cluster, "data-a-0"), 2);
+    let advice = output
+        .split('\'')
+        .find(|part| part.starts_with("bosun volume restic"));
+    laptop.run(advice.expect("the message names a command"));
+    cluster.bosun("volume backup data-a-0");
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let lines = facts::lines_of_history(&swap.client, namespace).await?;
     let snapshot = snapshot_choice::choose(&snapshots, &args.snapshot, &lines);
     let snapshot = snapshot.with_context(|| format!("cannot restore the backup of {host}"))?;
-    for warning in snapshot_choice::warnings(&snapshots, snapshot, &lines) {
+    for warning in snapshot_choice::warnings(&snapshots, snapshot, &lines, context.now()) {
         context.terminal.warning(&warning);
     }
     swap.supervise(Box::pin(restore(&swap, &args, &repository, snapshot)))

@@ -1,18 +1,27 @@
 //! Which snapshot a restore takes, and what the user should know about it. Pure.
 
-use anyhow::{Context as _, Result, bail};
-use bosun_proto::Resource;
+use anyhow::{Context as _, Result, bail, ensure};
+use bosun_proto::{Resource, Time};
 
 use super::snapshots::Snapshot;
 
 /// The value of `--snapshot` that leaves the choice to the command.
 pub(super) const LATEST: &str = "latest";
+const PARTIAL: &str = "is partial: a repair or a rewrite has removed some of its data";
+/// A snapshot may be so far ahead of this machine's clock without a warning.
+const CLOCK_SKEW_SECONDS: i64 = 60;
 
 /// The snapshot that `--snapshot` means. Both lists have the oldest first, and `lines` ends with the cluster's own line.
 pub(super) fn choose<'a>(snapshots: &'a [Snapshot], wanted: &str, lines: &[String]) -> Result<&'a Snapshot> {
     if wanted == LATEST {
-        return latest(snapshots, lines)
-            .context("the repository has no complete snapshot of it; --from names another claim");
+        let latest = latest(snapshots, lines)
+            .context("the repository has no complete snapshot of it; --from names another claim")?;
+        ensure!(
+            !latest.is_partial,
+            "its latest snapshot {:.8} {PARTIAL}; choose a snapshot with --snapshot, from those that `bosun volume snapshots` lists",
+            latest.id
+        );
+        return Ok(latest);
     }
     let mut matching = snapshots
         .iter()
@@ -49,9 +58,20 @@ pub(super) fn describe_line(snapshot: &Snapshot, lines: &[String]) -> String {
 }
 
 /// What may make the user want another snapshot than `chosen`.
-pub(super) fn warnings(snapshots: &[Snapshot], chosen: &Snapshot, lines: &[String]) -> Vec<String> {
+pub(super) fn warnings(
+    snapshots: &[Snapshot],
+    chosen: &Snapshot,
+    lines: &[String],
+    now: Time,
+) -> Vec<String> {
     let id = &chosen.id;
     let mut warnings = Vec::new();
+    if chosen.is_partial {
+        warnings.push(format!("snapshot {id:.8} {PARTIAL}"));
+    }
+    if chosen.time > now.plus_seconds(CLOCK_SKEW_SECONDS) {
+        warnings.push(format!("snapshot {id:.8} is dated in the future, so a clock was wrong, and another snapshot may have newer data"));
+    }
     if chosen.origin.is_live {
         warnings.push(format!("snapshot {id:.8} is live: its files could change while they were copied, which corrupts a database"));
     }
@@ -112,7 +132,6 @@ fn has_other_claim(earlier: &Snapshot, chosen: &Snapshot) -> bool {
 #[cfg(test)]
 mod tests {
     use bosun_core::volumes::backups::Origin;
-    use bosun_proto::Time;
     use bosun_proto::core_v1::PersistentVolumeClaim;
 
     use super::*;
@@ -144,7 +163,7 @@ mod tests {
         let lines = ["a".to_owned(), "b".to_owned()];
         let chosen = choose(&snapshots, LATEST, &lines).unwrap();
         assert_eq!(chosen.id, expected);
-        let warnings = warnings(&snapshots, chosen, &lines);
+        let warnings = warnings(&snapshots, chosen, &lines, chosen.time);
         assert_eq!(warnings.len(), expected_warnings.len(), "{warnings:?}");
         for (warning, expected) in warnings.iter().zip(expected_warnings) {
             assert!(warning.contains(expected), "{warning}");
@@ -176,6 +195,28 @@ mod tests {
         );
         check("- b2", "1", &["--snapshot 0"]);
         check("x1 b2", "1", &[]);
+    }
+
+    #[test]
+    fn a_partial_snapshot_is_restored_only_by_its_id() {
+        let snapshots = [("whole", false), ("cut", true)].map(|(id, is_partial)| Snapshot {
+            id: id.to_owned(),
+            is_partial,
+            ..Snapshot::default()
+        });
+        let refusal = choose(&snapshots, LATEST, &[]).unwrap_err().to_string();
+        assert!(refusal.contains("cut is partial"), "{refusal}");
+        let chosen = choose(&snapshots, "cut", &[]).unwrap();
+        assert!(warnings(&snapshots, chosen, &[], chosen.time)[0].contains("cut is partial"));
+    }
+
+    #[test]
+    fn a_snapshot_from_the_future_is_named() {
+        let snapshot = Snapshot::default();
+        for (ahead, count) in [(-3_600, 0), (CLOCK_SKEW_SECONDS, 0), (CLOCK_SKEW_SECONDS + 1, 1)] {
+            let now = snapshot.time.plus_seconds(-ahead);
+            assert_eq!(warnings(&[], &snapshot, &[], now).len(), count, "{ahead}");
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 /// Prints one snapshot on each line. It takes no lock, because a dead machine may have left one.
 const SCRIPT: &str = "open_repository\n\
                       interruptible restic snapshots --no-lock --json --tag complete ${BOSUN_HOST:+--host \"$BOSUN_HOST\"} >/tmp/snapshots\n\
-                      jq -c '.[] | {id, time, hostname, tags, bytes: .summary.total_bytes_processed}' /tmp/snapshots\n";
+                      jq -c '.[] | {id, time, hostname, tags, tree, bytes: .summary.total_bytes_processed}' /tmp/snapshots\n";
 
 /// The arguments of `volume snapshots`.
 #[derive(Debug, ClapArgs)]
@@ -48,6 +48,8 @@ pub(super) struct Snapshot {
     pub(super) claim_size: Option<String>,
     pub(super) access_modes: Vec<String>,
     pub(super) origin: Origin,
+    /// Its files have changed since the backup, as by `restic repair snapshots`. Snapshots of 0.5.0 do not show that.
+    pub(super) is_partial: bool,
 }
 
 /// Prints the snapshots.
@@ -72,6 +74,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let mut table = Table::new(["SNAPSHOT", "CLAIM", "TIME", "AGE", "SIZE", "COPY", "LINE"]);
     for snapshot in &snapshots {
         let copy = match (&snapshot.origin.line, snapshot.origin.is_live) {
+            _ if snapshot.is_partial => "partial",
             (None, _) => "<unknown>",
             (Some(_), true) => "live",
             (Some(_), false) => "instant",
@@ -161,6 +164,7 @@ struct Listed {
     time: String,
     hostname: String,
     tags: Vec<String>,
+    tree: String,
     bytes: Option<u64>,
 }
 
@@ -180,6 +184,7 @@ impl Snapshot {
                 .flat_map(|modes| modes.split('+'))
                 .map(str::to_owned)
                 .collect(),
+            is_partial: tag("tree=").is_some_and(|tree| tree != listed.tree),
             origin: Origin::of_tags(&listed.tags),
             id: Some(listed.id).filter(|id| id.is_ascii() && id.len() >= 8)?,
             host: listed.hostname,

@@ -87,9 +87,14 @@ impl Cluster {
 
     /// Starts the agent of the node `n`.
     pub(crate) fn start_agent(&self) -> Program {
-        let data = text(&self.place.path("agent"));
+        self.start_agent_of("n", "agent")
+    }
+
+    /// Starts the agent of a node, with this name for its data directory.
+    pub(crate) fn start_agent_of(&self, node: &str, directory: &str) -> Program {
+        let data = text(&self.place.path(directory));
         self.begin(&format!(
-            "agent --network relay --node-name n --runtime process --data-dir {data}"
+            "agent --network relay --node-name {node} --runtime process --data-dir {data}"
         ))
     }
 

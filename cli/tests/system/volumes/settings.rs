@@ -142,7 +142,9 @@ fn options_are_kept_and_the_commands_follow_the_claims_pod() {
     laptop.says("bosun describe pvc data", "Next backups: live");
     let volume = || cluster.bosun("get pvc data -o jsonpath={.spec.volumeName}");
     let earlier = volume();
-    cluster.bosun("volume restore data --user 999");
+    let output = laptop.says("bosun volume restore data --user 999", "on node node-1");
+    assert!(output.contains("bosun delete pvc data.old-"), "{output}");
+    assert!(!output.contains("cannot start"), "{output}");
     assert_ne!(volume(), earlier);
     cluster.until_it_says("exec db-0 -- stat -c %u:%g /data/file", "999:1234");
     laptop.until("! bosun get pods -o name | grep -v 'db-0\\|repository-0\\|data-backup'");

@@ -57,11 +57,7 @@ impl ClaimUsers {
 
     /// Restricts the pod that fills the new volume to the node that the scheduler would give the users, which must be `to` if there is one.
     pub(super) async fn place(&self, swap: &Swap<'_>, filler: &mut PodSpec, to: Option<&str>) -> Result<()> {
-        match self.newest_spec() {
-            Some(user) => filler.tolerations.clone_from(&user.tolerations),
-            None if to.is_some() => pod_specs::tolerate(filler, "NoSchedule"),
-            None => {}
-        }
+        self.set_tolerations(filler, to);
         let name = swap.name;
         // The nodes that have the users' data come first.
         let present = self.nodes.get(name).into_iter().chain(self.nodes.values());
@@ -88,6 +84,15 @@ impl ClaimUsers {
             "pvc/{name} is unchanged, because its pod could not run on {place}: {reason} Make a node fit, or scale the workload to 0 and \
              choose one with --to"
         )
+    }
+
+    /// Without a user, the data goes to a tainted node only if a person names that node.
+    fn set_tolerations(&self, filler: &mut PodSpec, to: Option<&str>) {
+        match self.newest_spec() {
+            Some(user) => filler.tolerations.clone_from(&user.tolerations),
+            None if to.is_some() => pod_specs::tolerate(filler, "NoSchedule"),
+            None => {}
+        }
     }
 
     /// For a claim without pods, and for servers of 0.5.0.
@@ -221,4 +226,97 @@ fn check_replaceable(user: &Pod, claim: &str) -> Result<()> {
         "pod/{name} uses pvc/{claim} and has to stop, but no controller would create it again: delete the pod first"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json, to_value};
+
+    use super::*;
+
+    /// At most one pod with this spec uses a claim on the node `old`.
+    fn users(spec: Option<Value>) -> ClaimUsers {
+        let pod = spec.map(|spec| from_value(json!({"spec": spec})).unwrap());
+        ClaimUsers {
+            pods: pod.into_iter().map(Arc::new).collect(),
+            nodes: [("data".to_owned(), "old".to_owned())].into(),
+        }
+    }
+
+    #[test]
+    fn the_copy_tolerates_what_the_user_does_or_a_named_node() {
+        let of_user = json!([{"key": "db", "operator": "Exists"}]);
+        let user = json!({"tolerations": of_user});
+        for (user, to, expected) in [
+            (Some(user), Some("new"), of_user),
+            (
+                None,
+                Some("new"),
+                json!([{"operator": "Exists", "effect": "NoSchedule"}]),
+            ),
+            (None, None, json!([])),
+        ] {
+            let mut filler = PodSpec::default();
+            users(user).set_tolerations(&mut filler, to);
+            assert_eq!(to_value(&filler.tolerations[..]).unwrap(), expected, "{to:?}");
+        }
+    }
+
+    #[test]
+    fn without_the_scheduler_the_copy_follows_the_user_and_prefers_its_data() {
+        let named =
+            |node| json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
+        let mut filler = PodSpec::default();
+        users(Some(json!({"nodeSelector": {"disk": "ssd"}})))
+            .place_without_scheduler(&mut filler, Some("new"));
+        let filler = to_value(&filler).unwrap();
+        assert_eq!(filler["nodeSelector"], json!({"disk": "ssd"}));
+        assert_eq!(
+            filler["affinity"]["nodeAffinity"],
+            json!({
+                "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [named("new")]},
+                "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": named("old")}],
+            })
+        );
+    }
+
+    #[test]
+    fn a_copy_without_root_gets_the_groups_of_the_user() {
+        let groups = |main| json!({"runAsGroup": main, "fsGroup": 2, "supplementalGroups": [3]});
+        let user =
+            json!({"securityContext": groups(1), "containers": [{"securityContext": {"runAsGroup": 4}}]});
+        for (own_user, option, expected) in [
+            (None, Some(5), Value::Null),
+            (Some(0), None, Value::Null),
+            (Some(999), None, groups(4)),
+            (Some(999), Some(5), groups(5)),
+        ] {
+            let mut filler: PodSpec =
+                from_value(json!({"containers": [{"securityContext": {"runAsUser": own_user}}]})).unwrap();
+            users(Some(user.clone())).set_groups(&mut filler, option);
+            assert_eq!(
+                to_value(&filler).unwrap()["securityContext"],
+                expected,
+                "{own_user:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_running_pod_must_have_a_controller() {
+        let owned = json!({"ownerReferences": [{"controller": true}]});
+        for (metadata, node, is_replaceable) in [
+            (json!({}), "n", false),
+            (json!({}), "", true),
+            (owned, "n", true),
+            (json!({"deletionTimestamp": "2026-01-01T00:00:00Z"}), "n", true),
+        ] {
+            let user = from_value(json!({"metadata": metadata, "spec": {"nodeName": node}})).unwrap();
+            assert_eq!(
+                check_replaceable(&user, "data").is_ok(),
+                is_replaceable,
+                "{metadata}"
+            );
+        }
+    }
 }

@@ -124,6 +124,14 @@ impl StoredCronJob {
 mod tests {
     use super::*;
 
+    /// The commands find the CronJobs of earlier releases by their names.
+    #[test]
+    fn the_digest_is_the_beginning_of_sha_256() {
+        assert_eq!(short_digest(b"abc"), "ba7816bf");
+        let longest = "a".repeat(NAME_LENGTH_MAX - "-backup".len());
+        assert_eq!(name_for(&longest), format!("{longest}-backup"));
+    }
+
     #[test]
     fn long_claims_of_one_stateful_set_get_different_names() {
         let [first, second] = [0, 1].map(|index| name_for(&format!("{}-{index}", "a".repeat(60))));

@@ -113,3 +113,47 @@ pub(super) fn size(bytes: u64) -> String {
     let tenths = (u128::from(bytes) * 10) >> shift;
     format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_size_has_the_largest_unit_that_fits() {
+        for (bytes, expected) in [
+            (0, "0 B"),
+            (1_023, "1023 B"),
+            (1_024, "1.0 KiB"),
+            (8_000_000, "7.6 MiB"),
+            (3 << 29, "1.5 GiB"),
+            (u64::MAX, "16777215.9 TiB"),
+        ] {
+            assert_eq!(size(bytes), expected);
+        }
+    }
+
+    #[test]
+    fn the_last_backup_has_an_age_or_a_hint() {
+        let now = Time::default().plus_seconds(1_000);
+        for (cron_job, age, is_live, expected) in [
+            (Some("c"), Some(30), false, "30s ago, by cronjob/c"),
+            (Some("c"), Some(-30), true, "0s ago, by cronjob/c, live"),
+            (
+                Some("c"),
+                None,
+                false,
+                "never; see `bosun describe cronjob c -n shop`",
+            ),
+            (None, None, false, "never; see `bosun volume backup --help`"),
+        ] {
+            let facts = ClaimFacts {
+                namespace: "shop".to_owned(),
+                backup_cron_job: cron_job.map(str::to_owned),
+                last_backup_time: age.map(|age: i64| now.plus_seconds(-age)),
+                last_backup_is_live: is_live,
+                ..ClaimFacts::default()
+            };
+            assert_eq!(last_backup(&facts, now), expected);
+        }
+    }
+}

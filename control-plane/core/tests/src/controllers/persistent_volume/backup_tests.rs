@@ -5,7 +5,7 @@ use bosun_core::volumes::backups::{self, Origin, SUPPLIED_COMMAND, TAGS_VARIABLE
 use bosun_core::volumes::lines;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_scheduler::DataPlacement;
 use serde_json::json;
 
@@ -68,6 +68,21 @@ fn the_cron_job_of_0_5_0_gets_the_current_script_and_the_origin() {
             .all(|name| !name.contains("kubernetes.io"))
     );
     assert_eq!(claim.spec.unwrap().storage_class_name.as_deref(), Some("local"));
+}
+
+#[test]
+fn the_tags_keep_the_labels_and_annotations_that_fit() {
+    let annotations =
+        json!({"large": "x".repeat(16 << 10), "pv.kubernetes.io/bind-completed": "yes", "release": "shop"});
+    let claim = json!({"metadata": {"labels": {"chart": "a,b"}, "annotations": annotations}, "spec": {"volumeName": "v"}});
+    let origin = Origin {
+        claim: Some(serde_json::from_value::<PersistentVolumeClaim>(claim).unwrap()),
+        ..Origin::default()
+    };
+    let saved = Origin::of_tags(&origin.tags()).claim;
+    let expected =
+        json!({"metadata": {"labels": {"chart": "a,b"}, "annotations": {"release": "shop"}}, "spec": {}});
+    assert_eq!(saved, Some(serde_json::from_value(expected).unwrap()));
 }
 
 #[test]

@@ -72,8 +72,21 @@ fn a_clone_waits_for_the_data_of_its_source_and_goes_when_its_pod_has_finished()
     let node = add_pod(&mut fixture, "writer", "data");
     add_ephemeral(&mut fixture, "backup", OF_DATA);
     assert!(why_it_waits(&fixture, "backup").contains("has no data yet"));
+    add_claim(&mut fixture, "unrelated", "ReadWriteOnce", "1Gi");
+    let before = fixture.snapshot();
     report(&mut fixture, "data", Ok("/data"));
+    let after = fixture.snapshot();
+    let changes = after.history().since(before.version()).unwrap();
+    let unblocked: Vec<Key> = changes
+        .flat_map(|change| clones::unblocked_by(change, &before))
+        .collect();
+    assert_eq!(
+        unblocked,
+        [Key::new(Kind::PersistentVolumeClaim, "default", "backup-v")]
+    );
     assert_eq!(node_of(&fixture, "backup"), node);
+    let pending_source = |fixture: &Fixture| clones::pending_source(&volume_of(fixture, "backup-v"));
+    assert_eq!(pending_source(&fixture), Some(volume_of(&fixture, "data").key()));
     let expected = CloneOrder {
         source_volume: volume_of(&fixture, "data").metadata().name.clone(),
         source_claim: "data".into(),
@@ -83,6 +96,7 @@ fn a_clone_waits_for_the_data_of_its_source_and_goes_when_its_pod_has_finished()
     assert_eq!(order(&fixture, "backup-v"), Some(expected));
     report(&mut fixture, "backup-v", Ok("/copy"));
     assert_eq!(order(&fixture, "backup-v"), None);
+    assert_eq!(pending_source(&fixture), None);
     fixture.finish("backup", 0);
     fixture.settle();
     assert!(!has_claim(&fixture, "backup-v"));
@@ -120,6 +134,10 @@ fn a_source_that_cannot_be_cloned_leaves_the_claim_pending() {
         (
             "dataSourceRef: {kind: PersistentVolumeClaim, name: data, namespace: other}",
             "of the same namespace",
+        ),
+        (
+            "dataSourceRef: {kind: PersistentVolumeClaim, name: data, namespace: default}",
+            "no directory that an agent has created",
         ),
         (OF_DATA, "no directory that an agent has created"),
     ] {

@@ -252,6 +252,9 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     cluster.wait_field("pod/database", ".status.phase", "Running");
     cluster.apply(job("patient", &wait_for(&go)));
     cluster.wait_field("job/patient", ".status.ready", "1");
+    cluster
+        .bosun(&format!("drain {node} --wait-for-jobs"))
+        .refused(&["use --force to override): default/database"]);
     let drain = format!("drain {node} --force --grace-period=1");
     cluster
         .bosun(&format!("{drain} --wait-for-jobs --timeout 1s"))
@@ -260,8 +263,15 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     let mut waiting = cluster.begin(&format!("{drain} --wait-for-jobs"));
     waiting.until("Waiting for job/patient");
     assert!(cluster.get("pod/database")["metadata"]["deletionTimestamp"].is_null());
+    let mut latecomer = pod("latecomer", WAIT);
+    latecomer["spec"]["nodeName"] = json!(node);
+    cluster.apply(latecomer);
+    cluster.wait_field("pod/latecomer", ".status.phase", "Running");
     cluster.place.file("go", "");
-    assert!(waiting.end().succeeded().contains("pod/database evicted"));
+    let drained = waiting.end().succeeded();
+    for pod in ["database", "latecomer"] {
+        assert!(drained.contains(&format!("pod/{pod} evicted")), "{drained}");
+    }
     cluster.wait_field("job/patient", ".status.succeeded", "1");
 
     cluster.ok(&format!("uncordon {node}"));

@@ -58,17 +58,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     for node in &args.nodes {
         let node = cordon::node_name(node);
         cordon::set(context, &client, node, true).await?;
-        let query = Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}"));
-        let mut pods = client.list_as::<Pod>(query.clone()).await?;
-        pods.retain(|pod| !(args.wait_for_jobs && unfinished_job(pod).is_some()));
-        let evicted = choose(context, node, &pods, &args)?;
-        let all = async {
-            // The Jobs come first, because they may need a database on this node.
-            if args.wait_for_jobs {
-                until_jobs_have_left(context, &client, query).await?;
-            }
-            try_join_all(evicted.iter().map(|pod| evict(context, &client, pod, &args))).await
-        };
+        let all = drain(context, &client, node, &args);
         if args.timeout.is_zero() {
             all.await?;
         } else if let Ok(result) = tokio::time::timeout(args.timeout, all).await {
@@ -85,12 +75,29 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
-/// The pods to delete; an error when there are some that must not be.
-fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) -> Result<Vec<Arc<Pod>>> {
+async fn drain(context: &CommandContext, client: &Client, node: &str, args: &Args) -> Result<()> {
+    let query = Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}"));
+    // The Jobs come first, because they may need a database on this node.
+    if args.wait_for_jobs {
+        let mut others = client.list_as::<Pod>(query.clone()).await?;
+        others.retain(|pod| unfinished_job(pod).is_none());
+        // The user should not wait for hours only to be refused.
+        check_may_drain(node, &others, args)?;
+        until_jobs_have_left(context, client, query.clone()).await?;
+    }
+    // A cordon does not stop pods that name their node, so the pods are listed after the wait.
+    let pods = client.list_as::<Pod>(query).await?;
+    check_may_drain(node, &pods, args)?;
+    let evicted = choose(context, &pods, args);
+    try_join_all(evicted.iter().map(|pod| evict(context, client, pod, args))).await?;
+    Ok(())
+}
+
+/// The pods to evict. Warns of those that stay, and of what an eviction loses.
+fn choose(context: &CommandContext, pods: &[Arc<Pod>], args: &Args) -> Vec<Arc<Pod>> {
     let mut evicted = Vec::new();
-    let mut kept: Vec<(String, Vec<String>)> = Vec::new();
     for pod in pods {
-        let name = format!("{}/{}", pod.metadata().namespace, pod.metadata().name);
+        let name = full_name(pod);
         match decide(pod, args) {
             DrainDecision::Evicted(warning) => {
                 if let Some(warning) = warning {
@@ -104,17 +111,26 @@ fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) 
                 evicted.push(Arc::clone(pod));
             }
             DrainDecision::Left(what) => context.terminal.warning(&format!("ignoring {what}: {name}")),
-            DrainDecision::Kept(what, option) => {
-                let reason = format!("cannot delete {what} (use {option} to override)");
-                match kept.iter_mut().find(|(other, _)| *other == reason) {
-                    Some((_, names)) => names.push(name),
-                    None => kept.push((reason, vec![name])),
-                }
+            DrainDecision::Kept(..) => {}
+        }
+    }
+    evicted
+}
+
+/// Fails if some of the pods may be deleted only with an option that the user has not given.
+fn check_may_drain(node: &str, pods: &[Arc<Pod>], args: &Args) -> Result<()> {
+    let mut kept: Vec<(String, Vec<String>)> = Vec::new();
+    for pod in pods {
+        if let DrainDecision::Kept(what, option) = decide(pod, args) {
+            let reason = format!("cannot delete {what} (use {option} to override)");
+            match kept.iter_mut().find(|(other, _)| *other == reason) {
+                Some((_, names)) => names.push(full_name(pod)),
+                None => kept.push((reason, vec![full_name(pod)])),
             }
         }
     }
     if kept.is_empty() {
-        return Ok(evicted);
+        return Ok(());
     }
     let reasons: Vec<String> = kept
         .iter()
@@ -124,6 +140,10 @@ fn choose(context: &CommandContext, node: &str, pods: &[Arc<Pod>], args: &Args) 
         "unable to drain node \"{node}\", which stays cordoned: {}",
         reasons.join("; ")
     )
+}
+
+fn full_name(pod: &Pod) -> String {
+    format!("{}/{}", pod.metadata().namespace, pod.metadata().name)
 }
 
 fn decide(pod: &Pod, args: &Args) -> DrainDecision {
@@ -165,7 +185,7 @@ async fn until_jobs_have_left(context: &CommandContext, client: &Client, query: 
 /// Ends a pod, as soon as its budgets allow it, and waits until it is gone.
 async fn evict(context: &CommandContext, client: &Client, pod: &Pod, args: &Args) -> Result<()> {
     let metadata = pod.metadata();
-    print_line(&format!("evicting pod {}/{}", metadata.namespace, metadata.name))?;
+    print_line(&format!("evicting pod {}", full_name(pod)))?;
     let key = Key::new(Kind::Pod, &metadata.namespace, &metadata.name);
     let options = meta_v1::DeleteOptions {
         grace_period_seconds: (args.grace_period >= 0).then_some(args.grace_period),

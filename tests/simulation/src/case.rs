@@ -15,7 +15,7 @@ use crate::shape::Shape;
 const FIXED_SEEDS: RangeInclusive<u64> = 1..=300;
 
 /// Further seeds that have found a bug. They show it only while seeds draw as they do now: see [`regressions`] for what lasts.
-const FOUND_SEEDS: [u64; 2] = [100_219, 36_492_342];
+const FOUND_SEEDS: [u64; 3] = [100_219, 36_492_342, 961_428_788];
 
 /// The seeds of [`rollback`] in the sweep.
 const ROLLBACK_SEEDS: RangeInclusive<u64> = 1..=40;

@@ -2,6 +2,7 @@
 //! of this can be had byte by byte.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bosun_host::{Disk, Entropy};
 use bosun_host_testing::{Crash, SeededEntropy, SimulatedDisk, host_with};
@@ -342,6 +343,32 @@ async fn a_full_disk_is_told_and_loses_nothing_acknowledged() {
     disk.set_capacity(None);
     let log = open(&disk).await.unwrap();
     assert!(all(&log).await.starts_with(&entries(1, 0..acknowledged)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_share_a_failed_sync_all_get_their_answer() {
+    for (begins_segment, closes) in [(false, true), (true, false), (true, true)] {
+        let disk = new_disk();
+        let log = open(&disk).await.unwrap();
+        disk.fail_syncs(1);
+        // All requests are queued before the writer runs.
+        let requests = async {
+            tokio::join!(
+                async { append(&log, entries(1, 0..1)).await.unwrap_err() },
+                async { assert!(!begins_segment || log.begin_segment().await.is_err()) },
+                async {
+                    if closes {
+                        log.close().await;
+                    }
+                },
+            )
+        };
+        let answered = tokio::time::timeout(Duration::from_mins(1), requests).await;
+        assert!(
+            answered.is_ok(),
+            "begins a segment: {begins_segment}, closes: {closes}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -102,13 +102,14 @@ impl Writer {
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Request>) {
         let mut requests = Vec::new();
         while inbox.recv_many(&mut requests, GROUP_REQUESTS_MAX).await > 0 {
-            let group = Group::of(requests.drain(..));
-            let mut written = self.write_group(group.records, !group.waiting.is_empty()).await;
+            let mut group = Group::of(requests.drain(..));
+            let records = std::mem::take(&mut group.records);
+            let mut written = self.write_group(records, !group.waiting.is_empty()).await;
             if written.is_ok() && !group.segment_begun.is_empty() {
                 written = self.begin_next().await;
             }
             if let Err(error) = written {
-                return self.fail(&error, group.waiting, inbox).await;
+                return self.fail(&error, group, inbox).await;
             }
             for begun in group.segment_begun {
                 // The caller may have stopped waiting.
@@ -266,19 +267,20 @@ impl Writer {
 
     /// Stops for good: the kernel may have dropped what it could not write, so neither the file nor a second attempt
     /// can be trusted. All waiting callers get the error, and the node stops.
-    async fn fail(self, error: &io::Error, waiting: Vec<Done>, mut inbox: mpsc::Receiver<Request>) {
+    async fn fail(self, error: &io::Error, mut group: Group, mut inbox: mpsc::Receiver<Request>) {
         let reason = failure(&self.directory, error);
         tracing::error!(reason, "the log cannot be written; this server stops");
         self.shared.failure.send_replace(Some(reason.clone()));
         let refuse = |done: Done| done(Err(io::Error::new(error.kind(), reason.clone())));
-        waiting.into_iter().for_each(refuse);
-        while let Some(request) = inbox.recv().await {
-            match request {
-                Request::Write { done, .. } => done.into_iter().for_each(refuse),
-                // Without its sender, the caller learns that it failed.
-                Request::BeginSegment(_) => {}
-                Request::Close(_) => return,
+        loop {
+            group.waiting.into_iter().for_each(refuse);
+            // Without their senders, the callers learn that they failed.
+            drop(group.segment_begun);
+            if group.close.is_some() {
+                return;
             }
+            let Some(request) = inbox.recv().await else { return };
+            group = Group::of(std::iter::once(request));
         }
     }
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::manifests::{job, replica_set, wait_for};
-use crate::program::text;
+use crate::program::{spin, text};
 
 /// Short, because a restored server waits until agents have stopped pods that it does not know.
 const TIMES: &str = "--heartbeat-interval 100ms --not-ready-after 4s --lease 3s --lost-after 4500ms";
@@ -76,4 +76,39 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     cluster.wait("node/n", "condition=Ready");
     agent.signal(Signal::TERM);
     agent.end().succeeded();
+}
+
+#[test]
+fn a_restored_cluster_says_which_missing_node_holds_its_jobs_back() {
+    let mut cluster = Cluster::of_server_with(TIMES);
+    let stays = cluster.start_agent_of("stays", "stays");
+    let missing = cluster.start_agent_of("missing", "missing");
+    spin("both nodes", || cluster.names("nodes").len() == 2);
+    cluster.wait("nodes --all", "condition=Ready");
+    let backup = text(&cluster.place.path("nightly"));
+    cluster.ok(&format!("backup {backup}"));
+    missing.signal(Signal::TERM);
+    missing.end().succeeded();
+    cluster.stop().succeeded();
+    std::fs::remove_dir_all(cluster.place.path("server")).expect("its data directory");
+    cluster.restart_server(&format!("{TIMES} --restore {backup}"));
+    cluster.wait("node/missing", "condition=Ready=Unknown");
+    cluster.wait("node/stays", "condition=Ready");
+
+    let mut run = cluster.begin("run -- echo at last");
+    run.until("the cluster was restored");
+    let pod = cluster.ok("describe pods");
+    assert!(pod.contains("`bosun declare-off NODE`"), "{pod}");
+    let status = cluster.bosun("status").stdout;
+    let node = status.lines().find(|line| line.contains("Node missing"));
+    assert!(
+        node.is_some_and(|line| line.contains("`bosun declare-off missing`")),
+        "{status}"
+    );
+    spin("the node is declared off", || {
+        cluster.bosun("declare-off missing").code == Some(0)
+    });
+    assert!(run.end().succeeded().contains("at last"));
+    stays.signal(Signal::TERM);
+    stays.end().succeeded();
 }

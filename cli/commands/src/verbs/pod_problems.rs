@@ -4,7 +4,7 @@ use crate::output::terminal::Terminal;
 use bosun_core::kinds;
 use bosun_core::kinds::pod::UnusedImage;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
-use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS};
+use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS, PULLING};
 
 /// Whether a container's present run has begun (and may have ended), so that there is output to read.
 pub(super) fn has_begun(container: &ContainerStatus) -> bool {
@@ -58,7 +58,8 @@ fn cause(pod: &Pod) -> Option<String> {
     }
     let waits = kinds::pod::container_statuses(pod).find_map(|container| {
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        (!kinds::pod::STARTING_REASONS.contains(&waiting.reason.as_str())).then_some((container, waiting))
+        (kinds::pod::has_cause(waiting) && !waiting.message.starts_with(PULLING))
+            .then_some((container, waiting))
     });
     let (container, waiting) = waits?;
     let last = container

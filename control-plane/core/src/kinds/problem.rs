@@ -263,9 +263,19 @@ pub(crate) fn of_node(node: &Node) -> Option<Problem> {
             since,
         ));
     }
-    let message = format!("{}: {}", ready.reason, ready.message);
+    let mut message = format!("{}: {}", ready.reason, ready.message);
+    let mut detail = fault.map(|fault| fault.message.clone()).unwrap_or_default();
+    // This stops Jobs on all other nodes too, so it must also show where details are left out.
+    if node::unknown_pods::is_set(node) {
+        detail.clear();
+        message = format!(
+            "{message}; since the cluster was restored, no Job or other fenced pod starts without this node: start it, or say that its \
+             machine is off with `bosun declare-off {}`",
+            node.metadata().name
+        );
+    }
     Some(Problem {
-        detail: fault.map(|fault| fault.message.clone()).unwrap_or_default(),
+        detail,
         ..Problem::new(Severity::Failed, "NotReady", &message, ready.last_transition_time)
     })
 }

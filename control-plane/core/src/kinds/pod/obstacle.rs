@@ -1,7 +1,7 @@
 //! What keeps a pod from being ready, for people who wait for a rollout.
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{ContainerStateWaiting, Pod};
 use bosun_proto::pod_runtime::PULLING;
 
 use super::{condition, container_statuses, is_active, is_ready, spec};
@@ -16,6 +16,18 @@ pub fn is_stuck(pod: &Pod) -> bool {
     !is_ready(pod)
         && (spec(pod).node_name.is_empty()
             || waits.any(|waiting| !STARTING_REASONS.contains(&waiting.reason.as_str())))
+}
+
+/// Whether the node names a cause for which a container waits, such as a failure, a missing volume or a pull.
+pub fn has_cause(waiting: &ContainerStateWaiting) -> bool {
+    !STARTING_REASONS.contains(&waiting.reason.as_str()) || !waiting.message.is_empty()
+}
+
+/// True for a pod that is not ready, and has no node or a container whose wait [has a cause](has_cause).
+pub fn is_held_up(pod: &Pod) -> bool {
+    let mut waits =
+        container_statuses(pod).filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    !is_ready(pod) && (spec(pod).node_name.is_empty() || waits.any(has_cause))
 }
 
 /// How far the pull of one of the pod's images is, in the words of its node.
@@ -61,6 +73,24 @@ pub fn obstacle(pod: &Pod) -> Option<String> {
 mod tests {
     use super::*;
     use crate::kinds::fixtures::{changed, object};
+
+    #[test]
+    fn a_pod_is_held_up_if_something_names_a_cause() {
+        let pod = object("{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {nodeName: node}}");
+        for (waiting, expected) in [
+            (r#"{"reason":"ContainerCreating"}"#, false),
+            (r#"{"reason":"ContainerCreating","message":"no volume"}"#, true),
+            (
+                r#"{"reason":"PodInitializing","message":"pulling image x"}"#,
+                true,
+            ),
+            (r#"{"reason":"CrashLoopBackOff"}"#, true),
+        ] {
+            let status = format!(r#"status = {{"containerStatuses":[{{"state":{{"waiting":{waiting}}}}}]}}"#);
+            let pod = changed(&pod, &status);
+            assert_eq!(is_held_up(Pod::from_object(&pod).unwrap()), expected, "{waiting}");
+        }
+    }
 
     #[test]
     fn a_pod_says_what_it_waits_for() {

@@ -315,7 +315,7 @@ impl Follower {
                 let over_quota =
                     job::condition(status, job::OVER_QUOTA).filter(|condition| condition.status == "True");
                 progress.obstacle = pods
-                    .filter(|pod| pod::is_stuck(pod) || pod::pull_progress(pod).is_some())
+                    .filter(|pod| pod::is_held_up(pod))
                     .find_map(|pod| pod::obstacle(pod))
                     .or_else(|| Some(over_quota?.message.clone()))
                     .unwrap_or_default();

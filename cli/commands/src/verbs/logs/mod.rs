@@ -174,7 +174,8 @@ async fn pods(context: &CommandContext, client: &Client, args: &Args) -> Result<
     }
 }
 
-/// The latest pod of an owner, or all of them if they are wanted. Of deleted ones, the servers have retained the output.
+/// The latest pod of an owner, the pod that has made its Job fail, or all pods if they are wanted. Of deleted ones, the servers have
+/// retained the output.
 async fn pods_of_owner(
     context: &CommandContext,
     client: &Client,
@@ -192,6 +193,7 @@ async fn pods_of_owner(
     } else {
         past_run::deleted_controller(client, owner, &owners).await
     };
+    let failed = past_run::failed_pod(client, owner, &owners).await;
     let mut pods = Vec::new();
     if deleted.is_none() {
         let all = || Query::new(Kind::Pod, &owner.namespace);
@@ -205,7 +207,7 @@ async fn pods_of_owner(
             .iter()
             .max_by_key(|owner| owner.metadata().creation_timestamp);
         let past = match deleted.or_else(|| latest.map(Object::key)) {
-            Some(controller) => past_run::pods(context, client, &controller).await?,
+            Some(controller) => past_run::pods(context, client, &controller, failed.as_ref()).await?,
             None => None,
         };
         match (past, missing) {
@@ -218,8 +220,14 @@ async fn pods_of_owner(
             }
         }
     }
-    // The latest pod comes first, because people mostly want that one.
-    pods.sort_by_key(|pod| std::cmp::Reverse(pod.metadata().creation_timestamp));
+    // People mostly want the latest pod. But in a failed array, the latest pod may well have succeeded.
+    pods.sort_by_key(|pod| {
+        let metadata = pod.metadata();
+        std::cmp::Reverse((
+            failed.as_ref() == Some(&metadata.name),
+            metadata.creation_timestamp,
+        ))
+    });
     if pods.len() > 1 && !args.all_pods {
         let (count, chosen) = (pods.len(), &pods[0].metadata().name);
         context

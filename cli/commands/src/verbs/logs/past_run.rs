@@ -5,6 +5,7 @@ use crate::command_context::CommandContext;
 use crate::output::names::reference;
 use crate::verbs::container_runs;
 use bosun_client::{ApiError, Client};
+use bosun_core::kinds::job::JobOutcome;
 use bosun_proto::api::{FindJobRecordsRequest, Tail};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::records_v1::JobRecord;
@@ -26,19 +27,32 @@ pub(super) async fn deleted_controller(client: &Client, owner: &Key, present: &[
     is_newer(&last, present).then(|| key_of(&last))
 }
 
-/// The deleted pods of a controller, the latest first. None of them if they have left no output, and `None` if nothing is
-/// known of them.
+/// The pod that the history names as the cause, if the latest Job of this owner has failed. `present` are its Jobs that exist.
+pub(super) async fn failed_pod(client: &Client, owner: &Key, present: &[Object]) -> Option<String> {
+    let last = records(client, owner, 1).await.pop()?;
+    let latest = present.iter().max_by_key(|job| job.metadata().creation_timestamp);
+    let uid = &last.metadata.as_ref()?.uid;
+    let is_latest = is_newer(&last, present) || latest.is_some_and(|job| job.metadata().uid == *uid);
+    (is_latest && last.result == JobOutcome::Failed.word()).then_some(last.pod)
+}
+
+/// The deleted pods of a controller: the `failed` one first, and then the latest. None of them if they have left no output, and
+/// `None` if nothing is known of them.
 pub(super) async fn pods(
     context: &CommandContext,
     client: &Client,
     controller: &Key,
+    failed: Option<&String>,
 ) -> Result<Option<Vec<Arc<Pod>>>, ApiError> {
     let mut by_pod: BTreeMap<String, Vec<Tail>> = BTreeMap::new();
     for tail in container_runs::retained(client, controller, "").await?.tails {
         by_pod.entry(tail.pod_uid.clone()).or_default().push(tail);
     }
     let mut pods: Vec<Vec<Tail>> = by_pod.into_values().collect();
-    pods.sort_by_key(|retained_logs| Reverse(retained_logs.iter().map(|tail| tail.finished_at).max()));
+    pods.sort_by_key(|retained_logs| {
+        let end = retained_logs.iter().map(|tail| tail.finished_at).max();
+        Reverse((failed == Some(&retained_logs[0].pod), end))
+    });
     if let Some(retained_logs) = pods.first() {
         context
             .terminal

@@ -14,7 +14,10 @@ fn a_run_fails_if_its_reader_falls_too_far_behind() {
     let script = format!("yes $(seq 1000) | head -c 70000000; mkdir {}", text(&mark));
     let manifest = cluster.place.file("job.json", job("long", &script).to_string());
     let command = format!("-- sh {}", cluster.place.file("script", &script));
-    for work in [manifest, command] {
+    for (work, verdict) in [
+        (manifest, "the output above is incomplete"),
+        (command, "has succeeded, but"),
+    ] {
         let line = format!("run --server {} {work}", cluster.address());
         let mut run = cluster.place.command(env!("CARGO_BIN_EXE_bosun"), &line);
         run.stdin(Stdio::piped())
@@ -26,6 +29,7 @@ fn a_run_fails_if_its_reader_falls_too_far_behind() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(stderr.contains("incomplete: the node keeps only"), "{stderr}");
         assert_eq!(output.status.code(), Some(1), "{stderr}");
+        assert!(stderr.contains(verdict), "{stderr}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Starts one Job, prints its output, and cancels it at Ctrl-C. The client resumes the output after a change of leader.
 
+use super::gaps::Gaps;
 use super::interactive;
 use super::start_failure::start_failure;
 use crate::command_context::CommandContext;
@@ -240,7 +241,7 @@ impl<'a> Follower<'a> {
             cursor: String::new(),
         });
         let mut log_sizes = LogSizes::default();
-        let mut has_gap = false;
+        let mut gaps = Gaps::default();
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
         let mut checks_image = self.names_image;
@@ -266,19 +267,26 @@ impl<'a> Follower<'a> {
                 }
                 JobEvent::Gap(_) if self.is_interactive => {}
                 JobEvent::Gap(gap) => {
-                    has_gap = true;
-                    terminal.error(&format!("{subject}: the output is incomplete: {}", gap.message));
+                    terminal.warning(&format!("{subject}: the output is incomplete: {}", gap.message));
+                    gaps.add(gap.source);
                 }
                 JobEvent::Exit(exit) => {
                     let index = exit.source.as_ref().and_then(|source| source.index);
                     codes.insert(index, exit.exit_code);
+                    gaps.note_exit(&exit);
                     self.tell_exit(&subject, index, &exit);
                 }
                 JobEvent::Result(result) => {
                     let highest = codes.into_values().max().filter(|code| *code != 0);
                     let code = self.exit_code(&subject, &result, highest);
                     // A script must not take a part of the output for the whole.
-                    return Ok(code.max(has_gap.into()));
+                    if code == 0 && gaps.lacks_output() {
+                        terminal.error(&format!(
+                            "{subject} has succeeded, but a part of its output is missing"
+                        ));
+                        return Ok(1);
+                    }
+                    return Ok(code);
                 }
             }
         }

@@ -2,6 +2,7 @@
 //! the cluster.
 
 mod follow;
+mod gaps;
 mod interactive;
 pub(super) mod start_failure;
 

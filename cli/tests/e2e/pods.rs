@@ -268,6 +268,7 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     cluster.apply(latecomer);
     cluster.wait_field("pod/latecomer", ".status.phase", "Running");
     cluster.place.file("go", "");
+    waiting.until("The Jobs have left");
     let drained = waiting.end().succeeded();
     for pod in ["database", "latecomer"] {
         assert!(drained.contains(&format!("pod/{pod} evicted")), "{drained}");

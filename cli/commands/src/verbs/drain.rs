@@ -172,6 +172,11 @@ async fn until_jobs_have_left(context: &CommandContext, client: &Client, query: 
         });
         let jobs: BTreeSet<String> = jobs.collect();
         if jobs.is_empty() {
+            if !told.is_empty() {
+                context
+                    .terminal
+                    .note("The Jobs have left the node. Their finished pods are evicted with the others.");
+            }
             return Ok(());
         }
         for job in jobs.difference(&told) {

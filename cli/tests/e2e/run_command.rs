@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::manifests::{WAIT, job};
-use crate::program::{Program, TestDirectory, finish, spin};
+use crate::program::{Program, TestDirectory, finish, spin, text};
 
 #[test]
 fn a_command_has_its_output_and_exit_code() {
@@ -35,10 +35,53 @@ fn a_command_has_its_output_and_exit_code() {
         .bosun("run --array 2 examples/job.yaml")
         .refused(&["-- COMMAND"]);
 
-    cluster.ok("create cronjob yearly --schedule @yearly -- echo $$");
+    cluster.ok("create cronjob yearly --schedule @yearly --concurrency-policy Forbid -- echo $$");
+    assert_eq!(
+        cluster.get("cronjob/yearly")["spec"]["concurrencyPolicy"],
+        "Forbid"
+    );
     cluster.ok("create job now --from=cronjob/yearly");
     cluster.wait("job/now", "condition=Complete");
     assert_eq!(cluster.ok("logs job/now"), "$$\n");
+
+    cluster.ok("create job detached -e A=$$ -- printenv A");
+    cluster.wait("job/detached", "condition=Complete");
+    assert_eq!(cluster.ok("logs job/detached"), "$$\n");
+    cluster.bosun("create job empty").refused(&["COMMAND"]);
+    for extra in ["-- true", "--image busybox", "--retries 1"] {
+        cluster
+            .bosun(&format!("create job both --from=cronjob/yearly {extra}"))
+            .refused(&["cannot be used with"]);
+    }
+}
+
+#[test]
+fn the_logs_of_a_job_are_those_of_a_failed_pod_only_if_the_job_has_failed() {
+    let cluster = Cluster::up();
+    let mut array = job(
+        "array",
+        "echo part $JOB_COMPLETION_INDEX; [ $JOB_COMPLETION_INDEX != 1 ]",
+    );
+    array["spec"]["completionMode"] = json!("Indexed");
+    array["spec"]["completions"] = json!(8);
+    array["spec"]["backoffLimit"] = json!(8);
+    array["spec"]["backoffLimitPerIndex"] = json!(0);
+    let mark = text(&cluster.place.path("tried"));
+    let mut retried = job(
+        "retried",
+        &format!("mkdir {mark} 2>/dev/null && exit 1; echo again"),
+    );
+    retried["spec"]["backoffLimit"] = json!(1);
+    for (job, condition, output) in [(array, "Failed", "part 1\n"), (retried, "Complete", "again\n")] {
+        let name = format!("job/{}", job["metadata"]["name"].as_str().unwrap());
+        cluster.apply(job);
+        cluster.wait(&name, &format!("condition={condition}"));
+        assert_eq!(cluster.ok(&format!("logs {name}")), output);
+        cluster.ok(&format!("delete {name} --cascade=foreground"));
+        spin("the retained output", || {
+            cluster.bosun(&format!("logs {name}")).stdout == output
+        });
+    }
 }
 
 #[test]
@@ -93,6 +136,18 @@ fn a_command_says_why_it_waits_and_is_cancelled_by_an_interrupt() {
         assert_eq!(run.end().code, Some(130));
         cluster.wait("jobs --all", "delete");
     }
+}
+
+#[test]
+fn a_run_says_which_volume_its_pod_waits_for() {
+    let cluster = Cluster::up();
+    let mut waits = job("waits", "true");
+    let pod = &mut waits["spec"]["template"]["spec"];
+    pod["volumes"] = json!([{"name": "settings", "configMap": {"name": "absent"}}]);
+    pod["containers"][0]["volumeMounts"] = json!([{"name": "settings", "mountPath": "/mnt"}]);
+    let manifest = cluster.place.file("job.json", waits.to_string());
+    let mut run = cluster.begin(&format!("run --server {} {manifest}", cluster.address()));
+    run.until("absent");
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub struct CommandPod {
     /// Requests and limits of each pod, such as cpu=2,memory=1Gi,nvidia.com/gpu=1
     #[arg(long, value_name = "AMOUNTS", value_delimiter = ',', value_parser = resource)]
     pub(super) resources: Vec<(String, String)>,
-    /// How often the command runs again after a failure
+    /// How often the command runs again after it fails or its node dies
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) retries: u16,
 }

@@ -1,4 +1,4 @@
-//! Owns `bosun create`: new objects from manifests, a CronJob for a command, and a Job from a CronJob outside of its schedule, or from another Job.
+//! Owns `bosun create`: new objects from manifests, a Job or CronJob for a command, and a Job from a CronJob or from another Job.
 
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
@@ -23,7 +23,7 @@ use std::time::Duration;
 #[derive(Debug, ClapArgs)]
 #[command(args_conflicts_with_subcommands = true)]
 #[command(
-    after_help = "Examples:\n  bosun create -f job.yaml\n  bosun create job now --from=cronjob/nightly\n  bosun create job again --from=job/import\n  bosun create namespace test"
+    after_help = "Examples:\n  bosun create -f job.yaml\n  bosun create job hello -- echo hello\n  bosun create job now --from=cronjob/nightly\n  bosun create job again --from=job/import\n  bosun create namespace test"
 )]
 pub struct Args {
     /// A manifest file, a folder of them, or - for standard input; may be given several times
@@ -40,16 +40,9 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum CreateSource {
-    /// A Job from a CronJob's template, or with the work of another Job, now
-    Job {
-        /// The new Job's name
-        name: String,
-        /// Whose work to do, as cronjob/NAME or job/NAME
-        #[arg(long, value_name = "WHAT")]
-        from: String,
-        #[command(flatten)]
-        dry_run: DryRun,
-    },
+    /// A Job that runs a command, or does the work of a CronJob or of another Job
+    #[command(after_help = "It returns at once. `bosun run -- COMMAND` waits, and prints the output.")]
+    Job(Box<NewJob>),
     /// A CronJob that runs a command
     #[command(name = "cronjob", visible_alias = "cj")]
     #[command(
@@ -67,6 +60,37 @@ enum CreateSource {
 }
 
 #[derive(Debug, ClapArgs)]
+struct NewJob {
+    /// The new Job's name
+    name: String,
+    /// Whose work to do, as cronjob/NAME or job/NAME
+    #[arg(long, value_name = "WHAT", conflicts_with_all = ["CommandPod", "command"])]
+    from: Option<String>,
+    #[command(flatten)]
+    pod: CommandPod,
+    #[command(flatten)]
+    dry_run: DryRun,
+    /// A program and its arguments, after --
+    #[arg(last = true, required_unless_present_any = ["from", "image"])]
+    command: Vec<String>,
+}
+
+impl NewJob {
+    async fn object(&self, context: &CommandContext) -> Result<Object> {
+        if let Some(from) = &self.from {
+            return job_from(context, &self.name, from).await;
+        }
+        let (object, _) = Object::from_json(json!({
+            "apiVersion": "batch/v1",
+            "kind": "Job",
+            "metadata": {"name": self.name, "namespace": context.namespace()},
+            "spec": self.pod.job_spec(&self.command)?,
+        }))?;
+        Ok(object)
+    }
+}
+
+#[derive(Debug, ClapArgs)]
 struct NewCronJob {
     /// Its name
     name: String,
@@ -76,6 +100,9 @@ struct NewCronJob {
     /// The time zone of the schedule, such as Europe/Berlin [default: UTC]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
+    /// What to do if the last run is still going: Allow starts another, Forbid waits for it, and Replace ends it [default: Allow]
+    #[arg(long, value_name = "POLICY", value_parser = ["Allow", "Forbid", "Replace"], hide_possible_values = true)]
+    concurrency_policy: Option<String>,
     /// End a run that takes longer than this, such as 30m, so that it fails
     #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
     timeout: Option<Duration>,
@@ -98,7 +125,12 @@ impl NewCronJob {
             "apiVersion": "batch/v1",
             "kind": "CronJob",
             "metadata": {"name": self.name, "namespace": namespace},
-            "spec": {"schedule": self.schedule, "timeZone": self.time_zone, "jobTemplate": {"spec": job}},
+            "spec": {
+                "schedule": self.schedule,
+                "timeZone": self.time_zone,
+                "concurrencyPolicy": self.concurrency_policy,
+                "jobTemplate": {"spec": job},
+            },
         }))?;
         Ok(object)
     }
@@ -107,10 +139,7 @@ impl NewCronJob {
 /// Creates what was asked for.
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match &args.what {
-        Some(CreateSource::Job { name, from, dry_run }) => {
-            let job = job_from(context, name, from).await?;
-            create(context, &job, *dry_run).await
-        }
+        Some(CreateSource::Job(new)) => create(context, &new.object(context).await?, new.dry_run).await,
         Some(CreateSource::CronJob(new)) => {
             create(context, &new.object(context.namespace())?, new.dry_run).await
         }

@@ -22,7 +22,7 @@ pub use due_times::open_records;
 
 use crate::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 use crate::kinds::cron_job::{SCHEDULED_ANNOTATION, parameters};
-use crate::kinds::job::{self, JobOutcome, step};
+use crate::kinds::job::{self, step};
 use crate::kinds::{self, pod, problem};
 use crate::state::{Change, Snapshot, TooOld};
 
@@ -130,7 +130,7 @@ pub(crate) fn ended_job(change: &Change) -> Option<&Arc<Job>> {
 }
 
 fn record_of(job: &Job, version: u64, pods: &[&Arc<Pod>]) -> JobRecord {
-    let pod = last_pod(job, pods.iter().copied());
+    let pod = problem::decisive_pod(job, pods.iter().copied());
     let (metadata, status) = (job.metadata(), job::status(job));
     let owner = kinds::controller_of(metadata).filter(|owner| owner.kind == Kind::CronJob.info().kind);
     let due_time = metadata.annotations.get(SCHEDULED_ANNOTATION);
@@ -195,13 +195,4 @@ fn removed_pods<'s>(
     let removed = around.filter(|change| change.new.is_none());
     let pods = removed.filter_map(|change| change.old.as_ref().and_then(Pod::from_object));
     pods.filter(move |pod| job::pods::belongs_to_job(job, pod))
-}
-
-/// The pod that ended last, preferably one that ended like the Job.
-fn last_pod<'s>(job: &Job, pods: impl Iterator<Item = &'s Arc<Pod>>) -> Option<&'s Arc<Pod>> {
-    let phase = match job::outcome_of(job) {
-        Some(JobOutcome::Complete) => pod::phase::SUCCEEDED,
-        Some(JobOutcome::Failed) | None => pod::phase::FAILED,
-    };
-    pods.max_by_key(|pod| (pod::status(pod).phase == phase, pod::finished_at(pod)))
 }

@@ -1,5 +1,7 @@
 //! What is wrong with an object, as far as its own status shows it. The module `problems` adds what only other objects show.
 
+use std::sync::Arc;
+
 use bosun_proto::Resource;
 use bosun_proto::apps_v1::Deployment;
 use bosun_proto::batch_v1::{Job, JobCondition, JobStatus};
@@ -7,6 +9,7 @@ use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Node, Pod}
 use bosun_proto::scalars::Time;
 use serde::Serialize;
 
+use super::job::JobOutcome;
 use super::pod::FailureCause;
 use super::{deployment, job, node, pod};
 
@@ -16,6 +19,13 @@ pub const FAILED_CREATE: &str = "bosun.dev/FailedCreate";
 pub(crate) const NEVER_FITS: &str = "never fits";
 /// The Job controller says this of a Job in `bosun.dev/after` that does not exist.
 pub const MISSING_JOB: &str = "there is none yet";
+/// The reasons of a Job that has failed because of its pods.
+const OF_PODS: [&str; 4] = [
+    "BackoffLimitExceeded",
+    "FailedIndexes",
+    "MaxFailedIndexesExceeded",
+    "PodFailurePolicy",
+];
 /// The conditions that a healthy node does not have.
 const NODE_FAULTS: [&str; 5] = [
     "bosun.dev/UnknownPods",
@@ -126,15 +136,30 @@ pub fn of_job(job: &Job) -> Option<Problem> {
     })
 }
 
-/// What has made a Job fail whose last failed pod is this one. The message has the condition `failed`, and before it any cause that
+/// The pod that tells most about the end of a Job: the one that ended last, preferably one that ended like the Job.
+pub(crate) fn decisive_pod<'a>(job: &Job, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Option<&'a Arc<Pod>> {
+    let phase = match job::outcome_of(job) {
+        Some(JobOutcome::Complete) => pod::phase::SUCCEEDED,
+        Some(JobOutcome::Failed) | None => pod::phase::FAILED,
+    };
+    // When a pod makes a parallel Job fail, the Job deletes its other pods. They fail later, but are not the cause.
+    let failed = job::condition(job::status(job), "Failed");
+    let has_deleted_others = job::spec(job).parallelism > Some(1)
+        && failed.is_some_and(|failed| OF_PODS.contains(&failed.reason.as_str()));
+    pods.max_by_key(|pod| {
+        let was_stopped =
+            has_deleted_others && pod::was_deleted_before_end(pod) && pod::interruption(pod).is_none();
+        (
+            pod::status(pod).phase == phase,
+            !was_stopped,
+            pod::finished_at(pod),
+        )
+    })
+}
+
+/// What has made a Job fail whose decisive pod is this one. The message has the condition `failed`, and before it any cause that
 /// says more than an exit code. `None` if the Job has not failed of its pods, but for example of a deadline.
 pub fn cause_of_failure(failed: &JobCondition, pod: &Pod) -> Option<FailureCause> {
-    const OF_PODS: [&str; 4] = [
-        "BackoffLimitExceeded",
-        "FailedIndexes",
-        "MaxFailedIndexesExceeded",
-        "PodFailurePolicy",
-    ];
     let cause = pod::failure_cause(pod).filter(|_| OF_PODS.contains(&failed.reason.as_str()))?;
     let verdict = format!("{}: {}", failed.reason, failed.message);
     let message = if cause.reason == pod::ERROR {

@@ -107,12 +107,7 @@ pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
 /// Adds to the failure of a Job how its last pod has failed.
 fn with_last_attempt(snapshot: &Snapshot, job: &Job, mut failure: Problem) -> Problem {
     let pods = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
-    let last = pods.max_by_key(|pod| {
-        (
-            pod::status(pod).phase == pod::phase::FAILED,
-            pod::finished_at(pod),
-        )
-    });
+    let last = problem::decisive_pod(job, pods);
     let failed = job::condition(job::status(job), "Failed");
     if let Some(cause) = failed
         .zip(last)

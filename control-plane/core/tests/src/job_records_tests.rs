@@ -68,6 +68,54 @@ fn a_job_that_is_deleted_while_it_runs_has_a_record() {
 }
 
 #[test]
+fn a_record_names_the_pod_that_made_the_job_fail() {
+    for (spec, event, names_first) in [
+        // The Job stops the second pod, because the first has failed.
+        ("parallelism: 2, backoffLimit: 0", "none", true),
+        ("parallelism: 2, backoffLimit: 1", "evict", false),
+        (
+            "parallelism: 2, backoffLimit: 9, activeDeadlineSeconds: 5",
+            "none",
+            false,
+        ),
+        ("parallelism: 1, backoffLimit: 1", "delete", false),
+    ] {
+        let mut fixture = Fixture::with_node();
+        fixture.apply(&format!(
+            "{{apiVersion: batch/v1, kind: Job, metadata: {{name: j}}, spec: {{{spec}, completions: 2, template: {{spec: \
+             {{restartPolicy: Never, containers: [{{name: c, image: busybox, command: [date]}}]}}}}}}}}"
+        ));
+        fixture.settle();
+        let names = fixture.pod_names();
+        for name in &names {
+            fixture.run(name);
+        }
+        fixture.finish(&names[0], 3);
+        fixture.advance(20);
+        let second = fixture
+            .pod_names()
+            .into_iter()
+            .find(|name| *name != names[0])
+            .expect("another pod");
+        match event {
+            "evict" => fixture.try_evict(&second).expect("it has no budget"),
+            "delete" => fixture.delete(&Key::new(Kind::Pod, "default", &second), None),
+            _ => {}
+        }
+        fixture.finish(&second, 143);
+        fixture.settle();
+        fixture.stop_ending();
+        let records = ended_since(&fixture.snapshot(), 0, fixture.now()).expect("a short history");
+        let expected = if names_first {
+            (&names[0], Some(3))
+        } else {
+            (&second, Some(143))
+        };
+        assert_eq!((&records[0].pod, records[0].exit_code), expected, "{spec}");
+    }
+}
+
+#[test]
 fn finished_jobs_are_found_without_the_history() {
     let mut fixture = cron_job("");
     run(&mut fixture, 3);

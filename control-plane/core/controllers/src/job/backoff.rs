@@ -51,12 +51,7 @@ pub fn end_of_failure(pod: &Pod, now: Time) -> Option<Time> {
 /// and again, whether the failure policy counts them or not. A pod that was deleted or lost with its node is replaced
 /// at once. Kubernetes waits there as well, which delays the work of a dead node.
 fn causes_backoff(pod: &Pod) -> bool {
-    let metadata = pod.metadata();
-    let grace = metadata.deletion_grace_period_seconds.unwrap_or(0);
-    let deleted_at = metadata.deletion_timestamp.map(|end| end.plus_seconds(-grace));
-    let was_deleted =
-        deleted_at.is_some_and(|deletion| pod::finished_at(pod).is_none_or(|end| end >= deletion));
-    may_recur(pod) && !was_deleted && node_losses::scheduled_time_if_lost(pod).is_none()
+    may_recur(pod) && !pod::was_deleted_before_end(pod) && node_losses::scheduled_time_if_lost(pod).is_none()
 }
 
 fn last_success(context: &JobContext<'_>) -> Option<Time> {

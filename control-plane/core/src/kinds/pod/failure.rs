@@ -1,5 +1,6 @@
 //! Why a pod has failed. What ended the pod counts before how its containers exited, because a program may exit with 0 on SIGTERM.
 
+use bosun_proto::Resource;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
 
 use super::{condition, has_run, reported_end, status};
@@ -32,6 +33,14 @@ pub fn interruption(pod: &Pod) -> Option<FailureCause> {
         reason: reason.to_owned(),
         message: message.clone(),
     })
+}
+
+/// Whether the pod was still running when its deletion began.
+pub fn was_deleted_before_end(pod: &Pod) -> bool {
+    let metadata = pod.metadata();
+    let grace = metadata.deletion_grace_period_seconds.unwrap_or(0);
+    let deleted_at = metadata.deletion_timestamp.map(|end| end.plus_seconds(-grace));
+    deleted_at.is_some_and(|deletion| super::finished_at(pod).is_none_or(|end| end >= deletion))
 }
 
 /// The cause with a message that begins with the reason. `None` if nothing has failed in the pod.

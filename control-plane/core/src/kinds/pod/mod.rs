@@ -31,7 +31,9 @@ pub use assumed_ends::{
 };
 pub(crate) use assumed_ends::{STATUS_UNKNOWN, assume_ends};
 pub(crate) use defaults::fill_host_ports;
-pub use failure::{ERROR, EVICTED, FailureCause, decisive_end, failure_cause, interruption};
+pub use failure::{
+    ERROR, EVICTED, FailureCause, decisive_end, failure_cause, interruption, was_deleted_before_end,
+};
 pub use obstacle::{STARTING_REASONS, has_cause, is_held_up, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
 pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access};

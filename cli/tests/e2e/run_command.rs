@@ -103,6 +103,21 @@ fn an_array_goes_on_after_a_failure() {
 }
 
 #[test]
+fn a_failed_array_can_be_retried_after_a_weekend() {
+    let cluster = Cluster::up();
+    cluster.bosun("run --array 2 -- false").failed();
+    let job = format!("job/{}", cluster.name("jobs"));
+    assert_eq!(
+        cluster.get(&job)["spec"]["ttlSecondsAfterFinished"],
+        3 * 24 * 60 * 60
+    );
+    cluster.ok(&format!("delete {job}"));
+    cluster
+        .bosun(&format!("retry {job}"))
+        .refused(&["is deleted", "run its command"]);
+}
+
+#[test]
 fn each_selected_node_runs_the_command_or_is_named() {
     let cluster = Cluster::up();
     let node = cluster.name("nodes");

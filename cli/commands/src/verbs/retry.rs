@@ -79,7 +79,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
-/// The Job of this name. If only its record is left, the error says how to run its due time again.
+/// The Job of this name. If only its record is left, the error says how to run it again.
 async fn named_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
     let missing = match client.get_as::<Job>(context.namespace(), name).await {
         Err(error) if error.is_not_found() => error,
@@ -92,10 +92,10 @@ async fn named_job(context: &CommandContext, client: &Client, name: &str) -> Res
         ..FindJobRecordsRequest::default()
     };
     let mut records = client.job_records(request).await.unwrap_or_default().records;
-    let record = records
-        .pop()
-        .filter(|record| !record.cron_job.is_empty())
-        .ok_or(missing)?;
+    let record = records.pop().ok_or(missing)?;
+    if record.cron_job.is_empty() {
+        bail!("job/{name} is deleted, so it cannot be copied; run its command or apply its manifest again");
+    }
     let due = &record.due_time;
     // A run that a person has asked for need not be at a due time of the schedule.
     let is_scheduled = !due.is_empty()

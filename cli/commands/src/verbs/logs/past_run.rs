@@ -29,7 +29,11 @@ pub(super) async fn deleted_controller(client: &Client, owner: &Key, present: &[
 
 /// The pod that the history names as the cause, if the latest Job of this owner has failed. `present` are its Jobs that exist.
 pub(super) async fn failed_pod(client: &Client, owner: &Key, present: &[Object]) -> Option<String> {
-    let last = records(client, owner, 1).await.pop()?;
+    failed_pod_of(records(client, owner, 1).await.pop()?, present)
+}
+
+/// The failed pod of the last record, unless a later Job has begun.
+fn failed_pod_of(last: JobRecord, present: &[Object]) -> Option<String> {
     let latest = present.iter().max_by_key(|job| job.metadata().creation_timestamp);
     let uid = &last.metadata.as_ref()?.uid;
     let is_latest = is_newer(&last, present) || latest.is_some_and(|job| job.metadata().uid == *uid);
@@ -126,4 +130,35 @@ fn is_newer(run: &JobRecord, present: &[Object]) -> bool {
 fn key_of(run: &JobRecord) -> Key {
     let metadata = run.metadata.clone().unwrap_or_default();
     Key::new(Kind::Job, &metadata.namespace, &metadata.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// The metadata of a Job that was created in this minute.
+    fn metadata(minute: u8) -> Value {
+        json!({"name": "j", "uid": minute.to_string(), "creationTimestamp": format!("2027-01-15T08:0{minute}:00Z")})
+    }
+
+    #[test]
+    fn only_the_failure_of_the_latest_job_chooses_a_pod() {
+        let job = |minute: &u8| {
+            let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata(*minute)});
+            Object::from_json(job).unwrap().0
+        };
+        for (result, present, chooses) in [
+            ("Failed", [].as_slice(), true),
+            ("Failed", &[1], true),
+            ("Failed", &[1, 2], true),
+            ("Failed", &[2, 3], false),
+            ("Complete", &[2], false),
+        ] {
+            let record = json!({"metadata": metadata(2), "result": result, "pod": "p"});
+            let jobs: Vec<Object> = present.iter().map(job).collect();
+            let chosen = failed_pod_of(serde_json::from_value(record).unwrap(), &jobs);
+            assert_eq!(chosen.is_some(), chooses, "{result} {present:?}");
+        }
+    }
 }

@@ -31,6 +31,8 @@ const PARALLEL_NODES: u32 = 64;
 const NODE_START_DEADLINE: &str = "5m";
 /// How long a finished Job stays, for `bosun retry`. Its record and its output stay longer.
 const KEPT_SECONDS: u32 = 3_600;
+/// An array stays over a weekend, because only `bosun retry` can leave out the indexes that have succeeded.
+const ARRAY_KEPT_SECONDS: u32 = 3 * 86_400;
 
 /// A command, and how it runs.
 #[derive(Debug, Default, PartialEq, Eq, ClapArgs)]
@@ -39,7 +41,7 @@ pub struct CommandArgs {
     /// Pass standard input on, and keep standard error apart, as ssh does. The output is not logged
     #[arg(short = 'i', long, conflicts_with_all = ["many", "retries"])]
     stdin: bool,
-    /// Run it N times, with JOB_COMPLETION_INDEX from 0 to N-1
+    /// Run it N times, with JOB_COMPLETION_INDEX from 0 to N-1. For three days, `bosun retry` can repeat the runs that failed
     #[arg(long, value_name = "N", group = "many", value_parser = clap::value_parser!(u32).range(1..=ARRAY_MAX))]
     array: Option<u32>,
     /// Run it once on each node
@@ -86,6 +88,7 @@ impl CommandArgs {
         }
         spec["ttlSecondsAfterFinished"] = json!(KEPT_SECONDS);
         if let Some(count) = self.array {
+            spec["ttlSecondsAfterFinished"] = json!(ARRAY_KEPT_SECONDS);
             spec["completionMode"] = json!("Indexed");
             spec["completions"] = json!(count);
             spec["parallelism"] = json!(self.parallel.unwrap_or(count));

@@ -249,12 +249,13 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     let cluster = Cluster::up();
     let (node, go) = (cluster.name("nodes"), cluster.place.path("go"));
     cluster.apply(pod("database", WAIT));
-    cluster.wait_field("pod/database", ".status.phase", "Running");
+    cluster.apply(pod("proxy", WAIT));
+    cluster.wait_field("pods --all", ".status.phase", "Running");
     cluster.apply(job("patient", &wait_for(&go)));
     cluster.wait_field("job/patient", ".status.ready", "1");
     cluster
         .bosun(&format!("drain {node} --wait-for-jobs"))
-        .refused(&["use --force to override): default/database"]);
+        .refused(&["use --force to override): default/database, default/proxy"]);
     let drain = format!("drain {node} --force --grace-period=1");
     cluster
         .bosun(&format!("{drain} --wait-for-jobs --timeout 1s"))

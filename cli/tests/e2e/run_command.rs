@@ -79,7 +79,8 @@ fn the_logs_of_a_job_are_those_of_a_failed_pod_only_if_the_job_has_failed() {
         assert_eq!(cluster.ok(&format!("logs {name}")), output);
         cluster.ok(&format!("delete {name} --cascade=foreground"));
         spin("the retained output", || {
-            cluster.bosun(&format!("logs {name}")).stdout == output
+            let logs = cluster.bosun(&format!("logs {name}"));
+            logs.stdout == output && logs.stderr.contains("exit code 1") == (condition == "Failed")
         });
     }
 }

@@ -47,6 +47,16 @@ fn a_command_has_its_output_and_exit_code() {
     cluster.ok("create job detached -e A=$$ -- printenv A");
     cluster.wait("job/detached", "condition=Complete");
     assert_eq!(cluster.ok("logs job/detached"), "$$\n");
+    for what in ["job lost", "cronjob lost --schedule @yearly"] {
+        let output = cluster.bosun(&format!("create {what} --node nowhere -- true"));
+        assert!(output.stderr.contains("no node \"nowhere\""), "{output:?}");
+        output.succeeded();
+    }
+    let placed = cluster.bosun(&format!(
+        "create job placed --node {} -- true",
+        cluster.name("nodes")
+    ));
+    assert_eq!((&*placed.stderr, placed.code), ("", Some(0)));
     cluster.bosun("create job empty").refused(&["COMMAND"]);
     for extra in ["-- true", "--image busybox", "--retries 1"] {
         cluster

@@ -1,6 +1,8 @@
 //! The pod that runs a command from the command line, for `run`, `create cronjob` and `import`.
 
 use anyhow::Result;
+use bosun_client::Client;
+use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Quantity;
 use clap::Args as ClapArgs;
 use serde_json::{Map, Value, json};
@@ -30,6 +32,15 @@ pub struct CommandPod {
 }
 
 impl CommandPod {
+    /// Says that the chosen node does not exist, if that is certain. The user may lack the right to read nodes.
+    pub(super) async fn absent_node(&self, client: &Client) -> Option<String> {
+        let node = self.node.as_ref()?;
+        let error = client.get_as::<Node>("", node).await.err()?;
+        error
+            .is_not_found()
+            .then(|| format!("there is no node {node:?}; `bosun get nodes` lists them"))
+    }
+
     /// The spec of a Job that runs `command`. Fails if the working directory is relative, and the current one is gone.
     pub(super) fn job_spec(&self, command: &[String]) -> Result<Value> {
         let is_relative = command

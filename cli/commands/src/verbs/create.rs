@@ -139,9 +139,13 @@ impl NewCronJob {
 /// Creates what was asked for.
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match &args.what {
-        Some(CreateSource::Job(new)) => create(context, &new.object(context).await?, new.dry_run).await,
+        Some(CreateSource::Job(new)) => {
+            create(context, &new.object(context).await?, new.dry_run).await?;
+            warn_of_absent_node(context, &new.pod).await
+        }
         Some(CreateSource::CronJob(new)) => {
-            create(context, &new.object(context.namespace())?, new.dry_run).await
+            create(context, &new.object(context.namespace())?, new.dry_run).await?;
+            warn_of_absent_node(context, &new.pod).await
         }
         Some(CreateSource::Namespace { name, dry_run }) => {
             let metadata = ObjectMeta {
@@ -156,6 +160,16 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         }
         None => from_files(context, args).await,
     }
+}
+
+/// Only warns, because the node may join later.
+async fn warn_of_absent_node(context: &CommandContext, pod: &CommandPod) -> Result<()> {
+    if let Some(why) = pod.absent_node(&context.client()?).await {
+        context
+            .terminal
+            .warning(&format!("the command cannot run yet, because {why}"));
+    }
+    Ok(())
 }
 
 async fn from_files(context: &CommandContext, args: Args) -> Result<()> {

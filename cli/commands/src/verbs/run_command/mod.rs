@@ -10,7 +10,7 @@ use super::command_pod::CommandPod;
 use crate::command_context::CommandContext;
 use crate::failure::{ExitWith, UsageError, render};
 use crate::signals::Stop;
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;
 use bosun_proto::core_v1::Node;
@@ -111,16 +111,9 @@ pub async fn run(context: &CommandContext, client: &Client, args: &CommandArgs, 
     let code = if args.each_node {
         on_each_node(follower, args).await?
     } else {
-        if let Some(node) = &args.pod.node {
-            // With a misspelt name, the pod would wait for ever. The user may lack the right to read nodes.
-            let is_absent = client
-                .get_as::<Node>("", node)
-                .await
-                .is_err_and(|error| error.is_not_found());
-            ensure!(
-                !is_absent,
-                "there is no node {node:?}; `bosun get nodes` lists them"
-            );
+        // With a misspelt name, the pod would wait for ever.
+        if let Some(why) = args.pod.absent_node(client).await {
+            bail!(why);
         }
         follower
             .run(json!({"spec": args.job_spec(args.pod.node.as_ref())?}))

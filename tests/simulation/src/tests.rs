@@ -11,8 +11,9 @@ use crate::report::Report;
 const REPEATED_SEED: u64 = 145;
 /// Between them, these seeds have one, three and five servers.
 const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
-/// In these, a person aborts a restored command, and chooses a generation.
-const ROLLBACK_SEEDS: [u64; 3] = [13, 18, 1];
+/// In these, a person aborts a restored command, and chooses a generation. In the last, a claim gets a new directory
+/// with the name of a deleted one.
+const ROLLBACK_SEEDS: [u64; 4] = [13, 18, 1, 831_417_824];
 
 fn check(seed: u64) -> Report {
     let report = Case::Seed(seed).run();

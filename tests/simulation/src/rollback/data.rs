@@ -54,17 +54,14 @@ impl Data {
     }
 
     /// Fails if a protected directory is gone, or the last directory with the last row.
-    pub(super) fn check_directories(&mut self, volumes: &[VolumeData]) -> Result<(), Broken> {
-        for volume in volumes {
-            let Some(lost) = volume.lost else { continue };
-            let directory = (volume.node.clone(), volume.volume.clone());
+    pub(super) fn check_losses(&mut self, lost: Vec<VolumeData>, now: Duration) -> Result<(), Broken> {
+        for volume in lost {
+            let directory = (volume.node, volume.volume);
             let had_last_row = self.last_rows.remove(&directory) == Some(self.acknowledged);
             let has_copy = self.last_rows.values().any(|row| *row == self.acknowledged);
             if self.protected.contains(&directory) || (had_last_row && !has_copy) {
-                return Err(Broken::new(
-                    NOT_DELETED,
-                    format!("{lost:?}: {directory:?} is gone"),
-                ));
+                let why = format!("{now:?}: {directory:?} is gone");
+                return Err(Broken::new(NOT_DELETED, why));
             }
         }
         Ok(())

@@ -116,7 +116,8 @@ fn play(seed: u64, shape: &Shape, world: &World, scenario: &Scenario) -> Result<
             world.volumes.look(now);
             let data = &mut scenario.lock().data;
             data.write(&world.lives.all(), checked, now)?;
-            data.check_directories(&world.volumes.all())?;
+            // Each loss is judged once. After a restore, a claim may get a new directory with the name of one that the person has deleted.
+            data.check_losses(world.volumes.take_lost(), now)?;
             checked = now;
         }
         if is_over {

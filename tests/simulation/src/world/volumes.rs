@@ -82,6 +82,13 @@ impl Volumes {
         self.lock().values_mut().for_each(|data| data.look(now));
     }
 
+    /// Returns the lost directories, and forgets them. A later directory with the same name then counts as a new one.
+    pub(crate) fn take_lost(&self) -> Vec<VolumeData> {
+        let mut volumes = self.lock();
+        let lost = volumes.extract_if(.., |_, data| data.lost.is_some());
+        lost.map(|(_, data)| data).collect()
+    }
+
     pub(crate) fn all(&self) -> Vec<VolumeData> {
         self.lock().values().cloned().collect()
     }

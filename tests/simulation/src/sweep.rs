@@ -18,8 +18,6 @@ use crate::report::{Broken, Report};
 const CASE_TIME_MAX: Duration = Duration::from_mins(5);
 /// So many characters of a failure are shown.
 const WHY_MAX: usize = 3_000;
-/// A search also runs one of so many seeds as a [`Case::Rollback`].
-const ROLLBACK_EVERY: u64 = 8;
 /// What a case breaks whose process panics, or has to be killed.
 const ENDS: &str = "the process ends by itself, without a panic";
 
@@ -40,12 +38,7 @@ pub(crate) fn search(first: u64, time: Duration, workers: usize) -> bool {
     println!("searching from seed {first}");
     let begun = Instant::now();
     let seeds = (first..=u64::MAX).take_while(|_| begun.elapsed() < time);
-    let cases = seeds.flat_map(|seed| {
-        let rollback = seed
-            .is_multiple_of(ROLLBACK_EVERY)
-            .then_some(Case::Rollback(seed));
-        std::iter::once(Case::Seed(seed)).chain(rollback)
-    });
+    let cases = seeds.flat_map(|seed| [Case::Seed(seed), Case::Rollback(seed)]);
     let tally = run_all(cases, workers);
     for (invariant, cases) in &tally.broken_by {
         println!("broken: {invariant} ({})", cases.join(", "));

@@ -40,6 +40,8 @@ const RECYCLE: &str = "Recycle";
 pub const PROTECTION: &str = "kubernetes.io/pv-protection";
 /// The finalizer of a volume whose directory an agent has created.
 pub const DIRECTORY_FINALIZER: &str = "bosun.dev/directory";
+/// The annotation of a volume that names a directory with later data of its claim, in JSON.
+pub const NEWER: &str = "bosun.dev/newer-generation";
 /// The resource in capacities and requests.
 pub const STORAGE: &str = "storage";
 /// The label of a node with its name.
@@ -432,7 +434,11 @@ fn source_names(source: Option<&PersistentVolumeSource>) -> Vec<&'static str> {
 }
 
 /// Retains the volume of a restored incoming claim. The lost cluster may have swapped it in, and deleted the old one.
+/// Also forgets a newer generation, which the lost cluster may have deleted too. If it still exists, its node reports it again.
 pub(crate) fn mark_restored(volume: &mut Arc<PersistentVolume>) {
+    if volume.metadata().annotations.contains_key(NEWER) {
+        Arc::make_mut(volume).metadata_mut().annotations.remove(NEWER);
+    }
     let owner = spec(volume).claim_ref.as_ref();
     if owner.is_some_and(|owner| owner.name.ends_with(INCOMING_SUFFIX)) {
         let spec = Arc::make_mut(volume).spec.get_or_insert_default();

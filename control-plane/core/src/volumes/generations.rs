@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::classes::class_of;
 use super::{clones, directory_owner, ephemeral};
+pub use crate::kinds::persistent_volume::NEWER;
 pub use crate::kinds::persistent_volume_claim::ADOPT;
 use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::Snapshot;
@@ -16,8 +17,6 @@ use crate::state::Snapshot;
 pub const FORMAT: u32 = 9;
 /// The annotation of a volume with the number of its generation.
 pub const GENERATION: &str = "bosun.dev/generation";
-/// The annotation of a volume with a later [`Generation`] of its claim, in JSON.
-pub const NEWER: &str = "bosun.dev/newer-generation";
 /// The type of the condition that a claim has while its volume has [`NEWER`].
 pub const CONDITION: &str = "NewerGeneration";
 

@@ -190,6 +190,30 @@ fn a_choice_from_a_backup_is_not_carried_out() {
 }
 
 #[test]
+fn after_a_restore_only_a_directory_that_exists_is_the_newer_generation() {
+    let (mut fixture, old, deleted) = restored(MOVE, 0);
+    report(&mut fixture, "n2", &[&deleted]);
+    let backup = fixture.backup();
+    for (name, generation) in [
+        ("pvc-before", deleted.generation - 1),
+        ("pvc-after", deleted.generation + 1),
+    ] {
+        fixture.restore(&backup);
+        report(&mut fixture, "n2", &[]);
+        assert_eq!(generations::newer(&volume_of(&fixture, "data")), None);
+        assert!(obstacle(&fixture, "data").contains("has not reported"));
+        let found = VolumeDirectory {
+            name: name.into(),
+            generation,
+            ..deleted.clone()
+        };
+        report(&mut fixture, "n1", &[&old, &found]);
+        let newer = generations::newer(&volume_of(&fixture, "data"));
+        assert_eq!(newer.unwrap().directory, name);
+    }
+}
+
+#[test]
 fn a_restored_command_waits_for_a_person() {
     let mut fixture = database();
     take(&mut fixture, &RESTORE[..4]);

@@ -11,9 +11,9 @@ use crate::report::Report;
 const REPEATED_SEED: u64 = 145;
 /// Between them, these seeds have one, three and five servers.
 const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
-/// In these, a person aborts a restored command, and chooses a generation. In the last two, a backup refers to a directory
-/// that the person has deleted since.
-const ROLLBACK_SEEDS: [u64; 5] = [13, 18, 1, 274, 831_417_824];
+/// In these, a person aborts a restored command, and chooses a generation. In 274 and the next, a backup refers to a directory
+/// that the person has deleted since. In the last, a pod of the backup still runs with the newer directory.
+const ROLLBACK_SEEDS: [u64; 6] = [13, 18, 1, 274, 831_417_824, 151_520_674];
 
 fn check(seed: u64) -> Report {
     let report = Case::Seed(seed).run();

@@ -40,7 +40,8 @@ pub(super) fn decide(swap: &Swap<'_>) -> Option<Result<Plan, Obstacle>> {
     } else if swap.snapshot.has_nodes_with_unknown_pods() {
         Err(refused("a node has not reported since the cluster was restored; start its agent, or use `bosun declare-off`".into()))
     } else if *chosen == volume.metadata().name {
-        Ok(keep(swap, volume))
+        // The lost cluster may have started a pod of the backup with the newer directory, and that container may still run.
+        swap.check_stopped().map(|()| keep(swap, volume))
     } else {
         adopt(swap, volume, &newer)
     })

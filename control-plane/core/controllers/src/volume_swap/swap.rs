@@ -131,7 +131,7 @@ impl Swap<'_> {
 
     pub(super) fn evict_users(&self, plan: &mut Plan) {
         let message = format!(
-            "persistentvolumeclaim {:?} gets another volume",
+            "persistentvolumeclaim {:?} is under maintenance",
             self.claim.metadata().name
         );
         let users = self.users(self.claim).into_iter();

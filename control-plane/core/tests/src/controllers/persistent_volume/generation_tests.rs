@@ -5,7 +5,7 @@ use bosun_core::kinds::persistent_volume_claim;
 use bosun_core::volumes::generations::{self, ADOPT};
 use bosun_core::volumes::maintenance::{DEADLINE_SECONDS, RENEW};
 use bosun_core::volumes::{self, UnclaimedDirectory, lines};
-use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::node::{NodeUsage, VolumeDirectory};
 use bosun_proto::{Kind, Resource};
 use serde_json::json;
@@ -126,6 +126,24 @@ fn no_pod_starts_on_older_data_until_a_person_chooses() {
                 }
             }
         }
+    }
+}
+
+/// The lost cluster may have started a pod of the backup with either directory.
+#[test]
+fn no_pod_outlasts_a_choice() {
+    for keeps in [true, false] {
+        let (mut fixture, old, new) = restored(MOVE, 0);
+        report(&mut fixture, "n1", &[&old]);
+        report(&mut fixture, "n2", &[&new]);
+        let pod_uid = fixture.get::<Pod>("db-0").metadata().uid.clone();
+        let chosen = if keeps { &old } else { &new };
+        annotate(&mut fixture, "data", ADOPT, &chosen.name);
+        assert!(generations::newer(&volume_of(&fixture, "data")).is_some());
+        fixture.stop_all();
+        fixture.advance(5);
+        assert_eq!(obstacle(&fixture, "data"), "");
+        assert!(fixture.snapshot().by_uid(&pod_uid).is_none(), "{keeps}");
     }
 }
 

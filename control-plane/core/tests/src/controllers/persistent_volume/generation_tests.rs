@@ -2,8 +2,9 @@
 
 use bosun_core::admission::{self, node_pressure, volume_report};
 use bosun_core::kinds::persistent_volume_claim;
+use bosun_core::node_health::NodeHealth;
 use bosun_core::volumes::generations::{self, ADOPT};
-use bosun_core::volumes::maintenance::{DEADLINE_SECONDS, RENEW};
+use bosun_core::volumes::maintenance::{self, DEADLINE_SECONDS, RENEW};
 use bosun_core::volumes::{self, UnclaimedDirectory, lines};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::node::{NodeUsage, VolumeDirectory};
@@ -144,6 +145,28 @@ fn no_pod_outlasts_a_choice() {
         fixture.advance(5);
         assert_eq!(obstacle(&fixture, "data"), "");
         assert!(fixture.snapshot().by_uid(&pod_uid).is_none(), "{keeps}");
+    }
+}
+
+#[test]
+fn a_choice_waits_until_the_dead_node_of_a_pod_is_declared_off() {
+    for keeps in [true, false] {
+        let (mut fixture, old, new) = restored(MOVE, 0);
+        report(&mut fixture, "n1", &[&old]);
+        report(&mut fixture, "n2", &[&new]);
+        fixture.set_node_health("n1", NodeHealth::Lost);
+        let chosen = if keeps { &old } else { &new };
+        annotate(&mut fixture, "data", ADOPT, &chosen.name);
+        fixture.advance(120);
+        let claim = fixture.get::<PersistentVolumeClaim>("data");
+        let message = &maintenance::condition(&claim).unwrap().message;
+        assert!(message.contains("bosun declare-off n1"), "{message}");
+
+        fixture.declare_off("n1");
+        fixture.set_node_health("n1", NodeHealth::Lost);
+        fixture.advance(30);
+        assert_eq!(obstacle(&fixture, "data"), "");
+        assert_eq!(volume_of(&fixture, "data").metadata().name, chosen.name);
     }
 }
 

@@ -49,6 +49,7 @@ struct Status {
     nodes: Option<Nodes>,
     daily_backups: Option<DailyBackups>,
     maintenance_windows: Vec<MaintenanceWindow>,
+    is_rehearsal: bool,
     /// Advice, which does not count as a problem. `None` if no server has computed it.
     node_loss: Option<NodeLossReport>,
 }
@@ -80,6 +81,8 @@ struct ProblemReport {
     daily_backups: Option<DailyBackups>,
     #[serde(default)]
     maintenance_windows: Vec<MaintenanceWindow>,
+    #[serde(default)]
+    is_rehearsal: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -145,6 +148,7 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
         nodes,
         daily_backups: report.daily_backups,
         maintenance_windows: report.maintenance_windows,
+        is_rehearsal: report.is_rehearsal,
         node_loss,
     })
 }
@@ -265,6 +269,9 @@ impl Status {
         }
         for window in &self.maintenance_windows {
             lines.push(format!("Paused:   {}", one_line(&window.to_string())));
+        }
+        if self.is_rehearsal {
+            lines.push("Copy:     this cluster is a rehearsal, so it runs no CronJobs".to_owned());
         }
         lines.push(match self.needing_attention {
             0 => "\nNothing needs attention.".to_owned(),

@@ -13,6 +13,7 @@ use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
 use crate::maintenance_window::MaintenanceWindow;
+use crate::rehearsal;
 use crate::state::Snapshot;
 
 /// A report lists this many problems, and counts the others.
@@ -46,6 +47,8 @@ pub struct ProblemReport {
     pub daily_backups: Option<DailyBackups>,
     /// The open windows that hold CronJobs here.
     pub maintenance_windows: Vec<MaintenanceWindow>,
+    /// Whether the cluster is a rehearsal. Its suspended CronJobs and Jobs are not listed as problems.
+    pub is_rehearsal: bool,
 }
 
 /// An object with its problem.
@@ -121,6 +124,7 @@ impl ProblemReport {
             needing_attention,
             daily_backups: DailyBackups::of(snapshot).filter(|_| shown.contains(&Kind::Namespace)),
             maintenance_windows: MaintenanceWindow::list(snapshot, namespace, now),
+            is_rehearsal: rehearsal::is_on(snapshot),
         }
     }
 }

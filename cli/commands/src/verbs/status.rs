@@ -273,11 +273,16 @@ impl Status {
         if self.is_rehearsal {
             lines.push("Copy:     this cluster is a rehearsal, so it runs no CronJobs".to_owned());
         }
-        lines.push(match self.needing_attention {
+        lines.extend(self.problem_lines());
+        lines
+    }
+
+    fn problem_lines(&self) -> Vec<String> {
+        let mut lines = vec![match self.needing_attention {
             0 => "\nNothing needs attention.".to_owned(),
             1 => "\n1 thing needs attention:".to_owned(),
             count => format!("\n{count} things need attention:"),
-        });
+        }];
         for Problem {
             kind,
             namespace,

@@ -72,7 +72,7 @@ fn no_word_means_two_kinds() {
 /// A released server claims to read its entry format, and would stop at a kind that was added to that format later.
 #[test]
 fn no_kind_joins_a_closed_entry_format() {
-    const CLOSED_FORMAT_MAX: u32 = 8;
+    const CLOSED_FORMAT_MAX: u32 = 9;
     const LAST_RELEASED_KIND: Kind = Kind::VolumeAttachment;
     for kind in Kind::STORED {
         let is_released = *kind as i32 <= LAST_RELEASED_KIND as i32;

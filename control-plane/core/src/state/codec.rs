@@ -15,7 +15,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// Each entry has the version by which it is applied: the newest that every server knew when the leader wrote it. So
 /// `apply` goes by the entry's format, never by this number, and keeps the rules of older formats.
 ///
-/// The formats up to 8 are closed, because releases apply them: 0.5.0 writes format 8. A new rule or kind needs format 9.
+/// The formats up to 9 are closed, because releases apply them: 0.6.0 writes format 9. A new rule or kind needs format 10.
 ///
 /// 2: requests of a pod as a whole count on its node.
 /// 3: CronJobs have `status.nextScheduleTime`, which older programs would drop.
@@ -43,7 +43,8 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// 9: directories have generations, which claims can adopt. The servers supply the script of volume backups.
 /// A holder of an NFS volume gets orders while it has pods, and older leaders would take the answer for a release.
 /// Pods have `status.usage`, and Notifications may quote output. Leaders obey parameters and maintenance windows, and account for due times.
-pub const ENTRY_FORMAT: u32 = 9;
+/// 10: the leader keeps pods of people without full control away from the host, and a job for one time of day runs once a day.
+pub const ENTRY_FORMAT: u32 = 10;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;

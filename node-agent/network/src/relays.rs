@@ -338,14 +338,15 @@ impl Plan {
             let backends: Vec<_> = chosen
                 .map(|(backend, target)| SocketAddr::new(reachable_address(view, backend), target.port()))
                 .collect();
-            let balanced = (port.load_balancer && service.source_ranges.is_empty()).then_some(node);
-            if port.load_balancer && balanced.is_none() {
+            // A relay does not check the addresses of its clients.
+            let external = service.source_ranges.is_empty().then_some(node);
+            if external.is_none() && (port.load_balancer || port.node_port != 0) {
                 result = Err("loadBalancerSourceRanges");
             }
             let fronts = [
                 (front, port.port),
-                (Some(node), port.node_port),
-                (balanced, port.port),
+                (external, port.node_port),
+                (external.filter(|_| port.load_balancer), port.port),
             ];
             for address in fronts
                 .into_iter()
@@ -498,6 +499,24 @@ mod tests {
         assert!(plan.names.iter().map(|name| name.2).eq([front.ip(); 4]));
         plan.give_up(front, "in use".to_owned());
         assert!(plan.names.iter().map(|name| name.2).eq([NOWHERE; 4]));
+    }
+
+    #[test]
+    fn a_service_with_source_ranges_has_no_relay_for_external_clients() {
+        for (ranges, load_balancer, expected) in [
+            (None, true, "[80, 30080] 0"),
+            (None, false, "[30080] 0"),
+            (Some("192.0.2.0/24"), true, "[] 1"),
+            (Some("192.0.2.0/24"), false, "[] 1"),
+        ] {
+            let mut service = service("a", "10.96.0.2", [backend("10.191.0.2", 8080)]);
+            service.source_ranges = Vec::from_iter(ranges.map(str::to_owned));
+            service.ports[0].node_port = 30080;
+            service.ports[0].load_balancer = load_balancer;
+            let plan = Plan::for_external_traffic(&view([service]), "n", Ipv4Addr::LOCALHOST.into());
+            let ports: Vec<_> = plan.relays.keys().map(SocketAddr::port).collect();
+            assert_eq!(format!("{ports:?} {}", plan.warnings.len()), expected);
+        }
     }
 
     #[test]

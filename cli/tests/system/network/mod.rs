@@ -5,6 +5,7 @@ mod addresses;
 mod both_ways;
 mod builtin;
 mod failures;
+mod forwarding;
 mod isolation;
 mod log_links;
 mod machines;

@@ -96,7 +96,10 @@ fn should_be_able_to_create_a_functioning_node_port_service() {
             .run("busybox wget -qO- http://192.0.2.11/cgi-bin/client"),
         "192.0.2.1"
     );
-    team.lab.nodes[PROCESS].until("! timeout 1 busybox wget -qO- http://192.0.2.11");
+    assert_eq!(eventually(|| visit(&team.node_port(DOCKER))), "a");
+    for address in ["192.0.2.11", &team.node_port(DOCKER)] {
+        team.lab.nodes[PROCESS].until(&format!("! timeout 1 busybox wget -qO- http://{address}"));
+    }
 }
 
 #[test]

@@ -69,11 +69,16 @@ fn nft(arguments: &str, script: &str) -> Result<Result<(), Refusal>> {
 
 /// False if somebody has deleted or flushed the table. `nft list` would read all its elements.
 pub(super) fn has_table() -> Result<bool> {
+    has_rules(NetfilterProtoFamily::Inet, NAME, "nat-output")
+}
+
+/// Whether this chain exists, and is not empty.
+pub(super) fn has_rules(family: NetfilterProtoFamily, table: &str, chain: &str) -> Result<bool> {
     let attributes = vec![
-        RuleAttribute::Table(NAME.to_owned()),
-        RuleAttribute::Chain("nat-output".to_owned()),
+        RuleAttribute::Table(table.to_owned()),
+        RuleAttribute::Chain(chain.to_owned()),
     ];
-    let header = NetfilterHeader::new(NetfilterProtoFamily::Inet, 0, 0);
+    let header = NetfilterHeader::new(family, 0, 0);
     let message = NetfilterMessage::new(header, NfTablesMessage::GetRule(RuleMessage { attributes }));
     let rules = super::netlink::request(Some(NETFILTER), message, NLM_F_DUMP);
     Ok(!rules.context("cannot list the rules of nftables")?.is_empty())

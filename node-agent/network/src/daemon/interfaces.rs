@@ -23,6 +23,7 @@ use rustix::io::Errno;
 use rustix::net::netdevice::{index_to_name, name_to_index};
 
 use super::upstream::upstream_servers;
+use crate::table::forwarding::is_inner;
 use crate::{BRIDGE, TUNNEL};
 
 /// Shorter prefixes stand for the default route, as the two halves that a VPN adds.
@@ -32,9 +33,6 @@ const UPLINK_MTU_MAX: u32 = 1500;
 
 /// Exists while the module br_netfilter is loaded.
 const BRIDGE_SYSCTLS: &str = "/proc/sys/net/bridge";
-
-/// How the names of interfaces begin that lead to this machine's containers, for Docker and the usual CNI plugins.
-const INNER_INTERFACES: [&str; 8] = ["bosun", "docker", "br-", "cni", "veth", "cali", "lxc", "cilium"];
 
 /// The interfaces that lead to other machines.
 pub(super) struct Uplinks {
@@ -90,8 +88,7 @@ pub(super) fn uplinks(address: IpAddr) -> Result<Uplinks> {
             continue;
         };
         let has_address = address == destination.addr();
-        let is_outer = !INNER_INTERFACES.iter().any(|inner| name.starts_with(inner));
-        if name != "lo" && (is_outer || has_address || destination.prefix_len() < LAN_PREFIX_MIN) {
+        if name != "lo" && (!is_inner(&name) || has_address || destination.prefix_len() < LAN_PREFIX_MIN) {
             uplinks.names.insert(name.clone());
         }
         if has_address && let Some(mtu) = find(&name)?.as_ref().and_then(mtu_of) {
@@ -101,7 +98,16 @@ pub(super) fn uplinks(address: IpAddr) -> Result<Uplinks> {
     Ok(uplinks)
 }
 
-/// Creates the bridge with the node's address, and lets the machine forward packets.
+/// The names of the interfaces that have an IPv4 address or route.
+pub(super) fn routed() -> Result<BTreeSet<String>> {
+    let any_socket = UnixDatagram::unbound()?;
+    let indexes = routes()?.into_iter().filter_map(|(_, interface, _)| interface);
+    Ok(indexes
+        .flat_map(|index| index_to_name(&any_socket, index))
+        .collect())
+}
+
+/// Creates the bridge with the node's address.
 pub(crate) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
     if find(BRIDGE)?.is_none() {
         let mut link = named(BRIDGE, [LinkInfo::Kind(InfoKind::Bridge)]);
@@ -129,11 +135,6 @@ pub(crate) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
         (wanted.header.index, wanted.header.prefix_len) = (index, pod_cidr.prefix_len());
         wanted.attributes = vec![local, AddressAttribute::Broadcast(pod_cidr.broadcast())];
         send(Message::NewAddress(wanted), NLM_F_CREATE).context("cannot give the bridge its address")?;
-    }
-    let forwarding = "/proc/sys/net/ipv4/ip_forward";
-    if fs::read_to_string(forwarding)?.trim() != "1" {
-        fs::write(forwarding, "1")
-            .context("cannot turn forwarding on; set the sysctl net.ipv4.ip_forward=1")?;
     }
     Ok(())
 }

@@ -11,6 +11,7 @@
 mod closed_ports;
 mod conntrack;
 mod firewall;
+mod forwarding;
 pub(crate) mod interfaces;
 mod kernel_tunnel;
 pub(crate) mod locks;
@@ -37,6 +38,7 @@ use parking_lot::RwLock;
 use prost::Message;
 
 pub use self::firewall::check_nftables;
+use self::forwarding::Forwarding;
 pub use self::interfaces::check_overlap;
 pub use self::locks::{Lock, claim_network};
 pub use self::messages::{Check, Request, SIGN_OF_LIFE, Setup, Status, frame};
@@ -109,14 +111,15 @@ pub fn present_mtu() -> Option<u32> {
     interfaces::mtu_of(&interfaces::find(TUNNEL).ok()??).filter(|_| firewall::has_table().unwrap_or(false))
 }
 
-/// Ends the daemon of this network namespace, if one was started, and removes its rules and its tunnel. The bridge stays, because
-/// an engine may know it.
+/// Ends the daemon of this network namespace, if one was started, and undoes its rules, its tunnel and its forwarding. The
+/// bridge stays, because an engine may know it.
 pub fn stop() -> Result<()> {
     if locks::has_had_daemon()? {
         let lock = locks::replace_daemon()?;
         saved_records::remove();
         firewall::remove()?;
         interfaces::remove(TUNNEL)?;
+        forwarding::undo()?;
         lock.remove()?;
     }
     Ok(())
@@ -143,6 +146,7 @@ struct Daemon {
     name_server: Option<NameServer>,
     tunnel: Option<Tunnel>,
     rules: Rules,
+    forwarding: Forwarding,
     probes: Probes,
     tunnel_watch: TunnelWatch,
     /// Why the last repair has failed.
@@ -235,6 +239,7 @@ impl Daemon {
         if self.lock.is_none() {
             self.lock = Some(locks::replace_daemon()?);
         }
+        self.forwarding.repair(&uplinks.names)?;
         if self.tunnel.is_none() || interfaces::find(TUNNEL)?.is_none() {
             self.tunnel = None;
             let mut tunnel = Tunnel::open(&self.setup)?;

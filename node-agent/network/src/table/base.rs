@@ -134,7 +134,7 @@ impl Layout {
 }
 
 /// nft has no escape for a quotation mark, so an interface with one in its name is not matched. A final star would be a wildcard.
-fn quoted(interface: &str) -> String {
+pub(super) fn quoted(interface: &str) -> String {
     let name = interface.replace('"', "_");
     match name.strip_suffix('*') {
         Some(beginning) => format!(r#""{beginning}\*""#),

@@ -5,6 +5,7 @@
 
 mod api_egress;
 mod base;
+pub(crate) mod forwarding;
 pub(crate) mod host_ports;
 pub(crate) mod loader;
 pub(crate) mod policies;

@@ -90,7 +90,7 @@ pub(crate) fn frontends(
         let balanced = if port.load_balancer { port.port } else { 0 };
         let own = [
             (Some(cluster_ip.into()), port.port, service.internal_local, None),
-            (None, port.node_port, service.external_local, None),
+            (None, port.node_port, service.external_local, sources.clone()),
             (None, balanced, service.external_local, sources.clone()),
         ];
         let foreign = service.balancer_addresses.iter().take(BALANCER_ADDRESSES_MAX);

@@ -141,6 +141,24 @@ fn a_service_beyond_a_limit_says_so_and_keeps_its_backends() {
     assert_eq!(sets.count(), 1);
 }
 
+#[test]
+fn source_ranges_cover_each_frontend_except_the_cluster_ip() {
+    let mut service = service("a", "10.96.0.2", [backend("10.192.0.2", 81)]);
+    service.source_ranges = addresses(1);
+    service.balancer_addresses = Vec::from_iter(address("192.0.2.80"));
+    service.external_local = true;
+    service.ports[0].node_port = 30080;
+    service.ports[0].load_balancer = true;
+    let (frontends, _) = frontends(&service, &LocalFacts::default());
+    let open = frontends.iter().filter(|frontend| frontend.sources.is_none());
+    assert_eq!(
+        Vec::from_iter(open.map(|frontend| frontend.address)),
+        ["10.96.0.2".parse().ok()]
+    );
+    let rules: String = part(&service).1.into_values().collect();
+    assert_eq!(rules.matches("ip saddr != @ranges").count(), 6, "{rules}");
+}
+
 /// The rules and set members that one policy gives to the local pod, which has the label `app: db`.
 fn policy_rules(spec: serde_json::Value) -> String {
     let mut api = service("kubernetes", "10.96.0.1", [backend("192.0.2.1", 7600)]);

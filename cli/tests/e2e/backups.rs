@@ -47,7 +47,11 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     cluster
         .bosun(&format!("backup {backup}/no/folder --key {backup}.key"))
         .refused(&["check that its folder exists"]);
-    let made = cluster.ok(&format!("backup {backup}"));
+    cluster
+        .bosun(&format!("backup {backup}"))
+        .refused(&["--key KEYFILE"]);
+    assert!(!cluster.place.path("nightly").exists() && !cluster.place.path("nightly.key").exists());
+    let made = cluster.ok(&format!("backup {backup} --key {backup}.key"));
     assert!(made.contains("Keep the key in another place"), "{made}");
     let again = cluster.ok(&format!("backup {backup}"));
     assert!(again.contains("still"), "{again}");
@@ -86,7 +90,7 @@ fn a_restored_cluster_says_which_missing_node_holds_its_jobs_back() {
     spin("both nodes", || cluster.names("nodes").len() == 2);
     cluster.wait("nodes --all", "condition=Ready");
     let backup = text(&cluster.place.path("nightly"));
-    cluster.ok(&format!("backup {backup}"));
+    cluster.ok(&format!("backup {backup} --key {backup}.key"));
     missing.signal(Signal::TERM);
     missing.end().succeeded();
     cluster.stop().succeeded();

@@ -73,7 +73,9 @@ fn an_existing_key_stays_in_use_on_all_servers_and_after_a_rotation() {
     let secret = fs::read_to_string(&key).unwrap();
     let objects = cluster.ok("get namespaces,secrets,configmaps,events -A -o yaml");
     assert!(!objects.contains(secret.split_whitespace().last().unwrap()));
-    cluster.ok(&format!("backup {}", path("by-hand")));
+    let by_hand = format!("backup {}", path("by-hand"));
+    cluster.bosun(&by_hand).refused(&["--key KEYFILE"]);
+    cluster.ok(&format!("{by_hand} --key {}", path("by-hand.key")));
     assert_eq!(fs::read_to_string(path("by-hand.key")).unwrap(), secret);
     cluster.ok("backup --no-daily");
     cluster.ok(&format!("backup --daily --key {}", path("new.key")));
@@ -91,7 +93,7 @@ fn a_backup_replaces_only_one_of_its_own_cluster() {
         output.succeeded();
         is_kept
     };
-    assert!(!back_up(&ours, "") && !back_up(&ours, ""));
+    assert!(!back_up(&ours, &format!("--key {file}.key")) && !back_up(&ours, ""));
     let before = fs::read(&file).unwrap();
     assert!(back_up(&theirs, ""));
     assert!(!back_up(&theirs, ""));

@@ -199,8 +199,9 @@ fn a_backup_of_the_cluster_names_the_claims_that_it_lacks() {
     let cluster = with_claim();
     for option in ["", "--check"] {
         let output = cluster.bosun(&format!(
-            "backup {} {option}",
-            text(&cluster.place.path("backup"))
+            "backup {} --key {} {option}",
+            text(&cluster.place.path("backup")),
+            text(&cluster.place.path("key"))
         ));
         assert!(
             output.stderr.contains("claim default/data, last backup: never"),

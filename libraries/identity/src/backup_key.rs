@@ -56,7 +56,7 @@ impl BackupKey {
         let key = Self::decode(&String::from_utf8_lossy(&content));
         key.map(Some).ok_or_else(|| {
             let reason =
-                "it is no key for backups; name the file that `bosun backup` has written beside the backup or, for a daily backup, \
+                "it is no key for backups; name the key file with which `bosun backup` has made the backup or, for a daily backup, \
                  your copy of /etc/bosun/backup.key";
             named(path, io::ErrorKind::InvalidData, &reason)
         })

@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(value_name = "FILE", required_unless_present_any = ["daily", "no_daily"], conflicts_with_all = ["daily", "no_daily"])]
     file: Option<PathBuf>,
     /// The key that encrypts it. If there is no such file, the command makes one. Use it for all backups, and keep it in another place
-    /// [default: FILE.key; with --daily, /etc/bosun/backup.key]
+    /// [default: FILE.key, if that exists; with --daily, /etc/bosun/backup.key]
     #[arg(long, value_name = "KEYFILE")]
     key: Option<PathBuf>,
     /// Make no backup, but check whether the one in FILE is complete and can be restored
@@ -55,7 +55,10 @@ impl Args {
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match args.file {
         Some(file) if args.check => check(context, &file, &key_file_of(&file, args.key)),
-        Some(file) => make(context, &file, &key_file_of(&file, args.key)).await,
+        Some(file) => {
+            let key_file = args.key.map_or_else(|| existing_key_file(context, &file), Ok)?;
+            make(context, &file, &key_file).await
+        }
         None if args.no_daily => daily_backups::turn_off(&context.client()?).await,
         None => {
             let key_file = args.key.unwrap_or_else(|| daily_backups::KEY_FILE.into());
@@ -73,6 +76,21 @@ pub(crate) fn key_file_of(backup: &Path, given: Option<PathBuf>) -> PathBuf {
         path.push(".key");
         path.into()
     })
+}
+
+/// The key beside a backup. A new key is never put there unasked, because everybody who can read that directory would control the cluster.
+fn existing_key_file(context: &CommandContext, backup: &Path) -> Result<PathBuf> {
+    let key_file = key_file_of(backup, None);
+    if BackupKey::read(&*context.host.disk, &key_file)?.is_none() {
+        let message = format!(
+            "cannot write {}, because no file is named for its key. Add --key KEYFILE, in another place than the backup: anybody who \
+             has both controls the cluster. A new KEYFILE is created. After `bosun cluster init`, use --key {}",
+            backup.display(),
+            daily_backups::KEY_FILE
+        );
+        return Err(UsageError::new(message).into());
+    }
+    Ok(key_file)
 }
 
 async fn make(context: &CommandContext, file: &Path, key_file: &Path) -> Result<()> {

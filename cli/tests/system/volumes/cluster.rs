@@ -225,7 +225,8 @@ impl Cluster {
 
     /// Backs the server up, for [`User::Root`].
     pub(super) fn back_up(&self) {
-        self.server().run("bosun backup /etc/backup");
+        self.server()
+            .run("bosun backup /etc/backup --key /etc/backup.key");
     }
 
     /// Replaces the server's data with its backup, and waits until the agents have reported.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::program::{Output, TestDirectory, text};
+use crate::program::{Output, TestDirectory, spin, text};
 
 const EXAMPLE: &str = include_str!("../../../examples/crontab");
 
@@ -13,7 +13,9 @@ fn import(options: &str, crontab: impl AsRef<[u8]>) -> Output {
 
 fn import_in(place: &TestDirectory, options: &str, crontab: impl AsRef<[u8]>) -> Output {
     let file = place.file("tab", crontab);
-    place.bosun(&format!("import crontab {file} --time-zone Asia/Tokyo {options}"))
+    place.bosun(&format!(
+        "import crontab {file} --time-zone Asia/Tokyo --any-node {options}"
+    ))
 }
 
 /// One field of each CronJob.
@@ -96,6 +98,43 @@ fn a_cron_job_from_another_source_is_not_overwritten() {
     cluster
         .pipe("apply -f -", import("", "@yearly date").succeeded())
         .refused(&["was not imported"]);
+}
+
+#[test]
+fn commands_without_an_image_stay_on_this_machine() {
+    let node = "/spec/jobTemplate/spec/template/spec/affinity/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution\
+                /nodeSelectorTerms/0/matchFields/0/values/0";
+    let cluster = Cluster::of_server_alone();
+    let import = |options: &str| {
+        cluster.pipe(
+            &format!("import crontab - --name a --time-zone UTC {options}"),
+            "@daily a",
+        )
+    };
+    import("").refused(&["not a node", "--node NAME", "--any-node"]);
+    for (options, expected) in [
+        ("--any-node", Value::Null),
+        ("--image a", Value::Null),
+        ("--node b", "b".into()),
+    ] {
+        assert_eq!(fields(&import(options).succeeded(), node), [expected]);
+    }
+
+    let _agent = cluster.start_agent_of("renamed", "agent");
+    spin("the node", || cluster.names("nodes").len() == 1);
+    let manifests = import("").succeeded();
+    assert_eq!(fields(&manifests, node), ["renamed"]);
+    let hostname = rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .to_lowercase();
+    let source = fields(&manifests, "/metadata/annotations/bosun.dev~1crontab-source");
+    assert!(source[0].as_str().unwrap().ends_with(&format!(" on {hostname}")));
+
+    // No server listens on this port.
+    let output = import("--server 127.0.0.1:1");
+    assert!(output.stderr.contains("cannot look up"), "{output:?}");
+    assert_eq!(fields(&output.succeeded(), node), [hostname]);
 }
 
 #[test]
@@ -206,7 +245,7 @@ fn a_crontab_of_alpine_is_named_after_its_user() {
     std::fs::create_dir_all(place.path("etc/crontabs")).unwrap();
     let file = place.file("etc/crontabs/nobody", "@daily a\n@daily a\n@daily a");
     let manifests = place
-        .bosun(&format!("import crontab {file} --time-zone UTC"))
+        .bosun(&format!("import crontab {file} --time-zone UTC --any-node"))
         .succeeded();
     let user = "/spec/jobTemplate/spec/template/spec/securityContext/runAsUser";
     assert_eq!(fields(&manifests, user), [65_534; 3]);

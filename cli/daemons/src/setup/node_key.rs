@@ -11,7 +11,7 @@ use std::path::Path;
 /// The name of the file with the key.
 const KEY: &str = "key";
 /// The name of the file that says which cluster the node belongs to: `AUTHORITY@ADDRESS,ADDRESS`.
-const CLUSTER: &str = "cluster";
+pub(crate) const CLUSTER: &str = "cluster";
 
 /// How an agent connects to a cluster that has let it in, or is about to.
 #[derive(Debug)]

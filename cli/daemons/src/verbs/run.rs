@@ -41,7 +41,8 @@ const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
     after_help = "The files run in a cluster that is made for them, unless --server or --context names another. BOSUN_SERVER is for \
                   other commands.\n\nEnds when every Job in the files has ended, with 0 only if all of them completed. A Deployment without a \
                   Job runs until Ctrl-C, even if other documents were refused.\n\nA COMMAND runs in the cluster that other commands use. \
-                  If there is none, or with --runtime, it gets a temporary one. Its exit code is passed on.\n\nExamples:\n  bosun run job.yaml\n  bosun run --server 127.0.0.1:7600 job.yaml\n  \
+                  It gets a temporary one with --runtime, or if none answers and this machine belongs to none, but never with --node or \
+                  --each-node. Its exit code is passed on.\n\nExamples:\n  bosun run job.yaml\n  bosun run --server 127.0.0.1:7600 job.yaml\n  \
                   bosun run -- uname -a\n  bosun run -i -- psql <dump.sql\n  bosun run --array 100 -- ./render.sh\n  bosun run --each-node -l disk=ssd -- df -h"
 )]
 pub struct Args {
@@ -104,9 +105,13 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
         if context.has_cluster().await {
             return run_command::run(&context, &context.client()?, &args.command, &Stop::listen()).await;
         }
+        refuse_fallback(&context, &args.command)?;
         context
             .terminal
             .note("no cluster was found; using a temporary one on this machine");
+    } else if args.command.chooses_nodes() {
+        let message = "--runtime starts a temporary cluster, which lacks the nodes for --node and --each-node; remove --runtime";
+        return Err(UsageError::new(message).into());
     }
     // A new cluster has no other namespace than the default.
     context.global.namespace = None;
@@ -118,6 +123,24 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
             .get_or_insert(RuntimeOption::Kind(RuntimeKind::Builtin));
     }
     in_new(&context, &args, Work::Command).await
+}
+
+/// Fails if the command is meant for a real cluster. In a temporary cluster, it would succeed on the wrong machine.
+fn refuse_fallback(context: &CommandContext, command: &CommandArgs) -> Result<()> {
+    let data_home = context.environment.data_home.as_deref();
+    if let Some(file) = super::cluster::sign_of_membership(&*context.host.disk, data_home) {
+        anyhow::bail!(
+            "the command was not run: this machine belongs to a cluster, as {} shows, but no server answers here, and you have no login. \
+             Start the server, or use `bosun login`. To run the command in a temporary cluster, add --runtime",
+            file.display()
+        );
+    }
+    anyhow::ensure!(
+        !command.chooses_nodes(),
+        "the command was not run: --node and --each-node need a cluster, and none was found. Start `bosun up`, use `bosun login`, or add \
+         --server"
+    );
+    Ok(())
 }
 
 async fn with_manifests(context: &CommandContext, args: Args) -> Result<()> {

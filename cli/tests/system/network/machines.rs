@@ -1,4 +1,4 @@
-//! Machines that differ from the usual one: in their kernel, or in their name servers.
+//! Machines that differ from the usual one: in their kernel, in their name servers, or because they reach no server.
 
 use crate::network::lab;
 
@@ -57,4 +57,22 @@ fn a_silent_first_name_server_is_passed_over() {
     lab.nodes[0].until(&format!(
         "timeout 1 busybox nslookup -type=a $$.example {server} | grep 198.51.100.7"
     ));
+}
+
+/// Needs a machine of its own, because no server may listen on the default port.
+#[test]
+fn a_command_that_is_meant_for_a_cluster_gets_no_temporary_one() {
+    let mut lab = lab(&[]);
+    let machine = lab.add_machine("rm -rf /etc/bosun /etc/systemd/system/*.wants/bosun-*");
+    let run = |options: &str| format!("HOME=/run/home bosun run {options} -- echo it has run");
+    machine.says(&run(""), "it has run");
+    for nodes in ["--each-node", "--node local"] {
+        machine.refuses(&run(nodes), "need a cluster");
+        machine.refuses(&run(&format!("{nodes} --runtime process")), "remove --runtime");
+    }
+    machine.run("install -D -m 600 /dev/null /etc/bosun/agent.env");
+    machine.refuses(&run(""), "belongs to a cluster");
+    let as_nobody = "HOME=/tmp setpriv --reuid 65534 --regid 65534 --clear-groups bosun run -- true";
+    machine.refuses(as_nobody, "belongs to a cluster");
+    machine.says(&run("--runtime process"), "it has run");
 }

@@ -1,4 +1,4 @@
-//! Owns `bosun import`: prints manifests for the files of other programs. Needs no cluster.
+//! Owns `bosun import`: prints manifests for the files of other programs. Works without a cluster.
 
 mod compose;
 mod crontab;
@@ -18,8 +18,8 @@ pub struct Args {
 enum Format {
     /// Print a CronJob for each command of a crontab
     #[command(
-        after_help = "Run it on the machine of the crontab, which knows the users and the time zone. Ends with 1 if a line was left \
-                      out.\n\nExamples:\n  crontab -l | bosun import crontab - >cronjobs.yaml\n  bosun import crontab /etc/crontab /etc/cron.d --node db-1"
+        after_help = "Run it on the machine of the crontab, which knows the users and the time zone. The commands run on that machine's \
+                      node. Ends with 1 if a line was left out.\n\nExamples:\n  crontab -l | bosun import crontab - >cronjobs.yaml\n  bosun import crontab /etc/crontab /etc/cron.d --node db-1"
     )]
     Crontab(crontab::Options),
     /// Print Deployments, Services and claims for a Compose file
@@ -32,9 +32,9 @@ enum Format {
 }
 
 /// Prints the manifests.
-pub fn run(context: &CommandContext, args: &Args) -> Result<()> {
+pub async fn run(context: &CommandContext, args: &Args) -> Result<()> {
     match &args.format {
-        Format::Crontab(options) => crontab::run(context, options),
+        Format::Crontab(options) => crontab::run(context, options).await,
         Format::Compose(options) => compose::run(context, options),
     }
 }

@@ -71,6 +71,11 @@ impl CommandArgs {
             }
     }
 
+    /// Whether the user has said on which nodes the command runs.
+    pub fn chooses_nodes(&self) -> bool {
+        self.each_node || self.pod.node.is_some()
+    }
+
     fn job_spec(&self, node: Option<&String>) -> Result<Value> {
         let words = self.words.iter().map(|word| word.to_str().map(str::to_owned));
         let words: Option<Vec<String>> = words.collect();

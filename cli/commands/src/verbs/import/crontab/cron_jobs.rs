@@ -55,16 +55,24 @@ pub(super) struct Converter<'a> {
     options: &'a Options,
     machine: &'a Machine,
     zone: &'a str,
+    /// The only node that runs the commands.
+    node: Option<&'a str>,
     /// The names that were given, each with the last number that was put behind it.
     names: BTreeMap<String, usize>,
 }
 
 impl<'a> Converter<'a> {
-    pub(super) fn new(options: &'a Options, machine: &'a Machine, zone: &'a str) -> Self {
+    pub(super) fn new(
+        options: &'a Options,
+        machine: &'a Machine,
+        zone: &'a str,
+        node: Option<&'a str>,
+    ) -> Self {
         Self {
             options,
             machine,
             zone,
+            node,
             names: BTreeMap::new(),
         }
     }
@@ -210,7 +218,7 @@ impl<'a> Converter<'a> {
         let workdir = (is_on_host && machine::has_folder(home)).then(|| PathBuf::from(home.as_str()));
         let pod = CommandPod {
             image: self.options.image.clone(),
-            node: self.options.node.clone(),
+            node: self.node.map(str::to_owned),
             workdir,
             env: variables.into_iter().collect(),
             ..CommandPod::default()
@@ -305,11 +313,12 @@ mod tests {
             user: None,
             time_zone: None,
             node: None,
+            any_node: false,
             image: None,
             name: None,
         };
         let machine = Machine::read();
-        let mut converter = Converter::new(&options, &machine, "UTC");
+        let mut converter = Converter::new(&options, &machine, "UTC", None);
         assert_eq!(converter.unused_name("a"), "a");
         assert_eq!(converter.unused_name("a"), "a-2");
         converter.names.remove("a-2");

@@ -5,6 +5,7 @@
 )]
 
 use super::line::{self, Dialect, Line};
+use crate::host_names::hostname;
 use crate::output::terminal::Terminal;
 use anyhow::{Context as _, Result, ensure};
 use std::cell::RefCell;
@@ -29,6 +30,24 @@ pub(super) struct User {
     /// The supplementary groups.
     pub(super) groups: Vec<u32>,
     pub(super) home: String,
+}
+
+/// What tells this machine from others. An agent reports both ids in its Node. An id that the machine lacks is empty.
+pub(super) struct Identity {
+    pub(super) hostname: String,
+    pub(super) machine_id: String,
+    pub(super) boot_id: String,
+}
+
+impl Identity {
+    pub(super) fn read() -> Self {
+        let read = |path| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
+        Self {
+            hostname: hostname(),
+            machine_id: read("/etc/machine-id"),
+            boot_id: read("/proc/sys/kernel/random/boot_id"),
+        }
+    }
 }
 
 /// The machine on which cron has run the crontabs.

@@ -1,10 +1,12 @@
 //! Owns `bosun import crontab`: prints CronJobs that do what cron would do.
 //!
-//! [`line`](mod@line) and [`schedule`] parse, and [`cron_jobs`] converts. Only [`machine`] reads files and asks for users.
+//! [`line`](mod@line) and [`schedule`] parse, and [`cron_jobs`] converts. Only [`machine`] reads files and asks for users, and
+//! only [`own_node`] asks a cluster.
 
 mod cron_jobs;
 mod line;
 mod machine;
+mod own_node;
 mod schedule;
 
 use crate::command_context::CommandContext;
@@ -36,24 +38,39 @@ pub(super) struct Options {
     /// The time zone of lines without CRON_TZ [default: this machine's time zone]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// Run the commands only on this node
+    /// Run the commands only on this node [default: this machine's node; with --image, any node]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Run the commands on any node, because they need no files of this machine
+    #[arg(long, conflicts_with = "node")]
+    any_node: bool,
     /// Run the commands in this image [default: none, for nodes that run host processes]
     #[arg(long)]
     image: Option<String>,
-    /// What the names of the CronJobs begin with [default: the node, and the name of the file or user]
+    /// What the names of the CronJobs begin with [default: the --node, and the name of the file or user]
     #[arg(long, value_name = "PREFIX")]
     name: Option<String>,
 }
 
+impl Options {
+    /// Whether the commands run on this machine's node, because the user has chosen no other place.
+    fn uses_own_node(&self) -> bool {
+        self.node.is_none() && self.image.is_none() && !self.any_node
+    }
+}
+
 /// Prints the CronJobs, and names each line that has none.
-pub(super) fn run(context: &CommandContext, options: &Options) -> Result<()> {
+pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<()> {
     let terminal = context.terminal;
     let zone = options.time_zone.clone().map_or_else(machine::time_zone, Ok)?;
     TimeZones::default()
         .find(Some(&zone))
         .context("name another --time-zone")?;
+    let node = if options.uses_own_node() {
+        Some(own_node::find(context).await?)
+    } else {
+        options.node.clone()
+    };
     let machine = Machine::read();
     let mut crontabs = Vec::new();
     for path in machine.crontabs_in(&options.files, terminal)? {
@@ -62,7 +79,7 @@ pub(super) fn run(context: &CommandContext, options: &Options) -> Result<()> {
             terminal.note("A pipe counts as its user's one crontab. For a second one, add --name, or it may replace the first.");
         }
     }
-    let mut converter = Converter::new(options, &machine, &zone);
+    let mut converter = Converter::new(options, &machine, &zone, node.as_deref());
     let (mut printed, mut is_complete) = (0, true);
     for crontab in &crontabs {
         let (source, converted) = (&crontab.source, converter.convert(crontab));
@@ -91,10 +108,10 @@ pub(super) fn run(context: &CommandContext, options: &Options) -> Result<()> {
     if printed > 0 {
         terminal.note(&differences(options));
     }
-    if printed > 0 && options.node.is_none() && options.image.is_none() {
-        terminal.note(
-            "The commands may run on any node. If they need the files of one machine, add --node NAME.",
-        );
+    if let Some(node) = node.filter(|_| printed > 0 && options.uses_own_node()) {
+        terminal.note(&format!(
+            "The commands run only on the node {node}. If they need no files of this machine, add --any-node."
+        ));
     }
     if !is_complete {
         return Err(AlreadyReported.into());
@@ -152,7 +169,9 @@ fn origin(path: &Path, owner: Option<&str>, options: &Options) -> String {
     // `crontab -l` prints the user's file in the spool, so both are one source.
     let path = machine::full_path(path).filter(|path| !is_in_spool(path));
     // A CI job may import the crontab of a project on another machine each time.
-    let is_of_machine = options.name.is_none() && path.as_ref().is_none_or(|path| path.starts_with("/etc"));
+    let is_of_project = options.name.is_some() || path.as_ref().is_some_and(|path| !path.starts_with("/etc"));
+    // Otherwise the import on a second machine would move the CronJobs of the first one there.
+    let is_of_machine = options.uses_own_node() || !is_of_project;
     let file = path.map_or_else(
         || format!("the crontab of {}", owner.unwrap_or("the system")),
         |path| path.display().to_string(),

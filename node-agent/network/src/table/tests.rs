@@ -152,7 +152,7 @@ fn source_ranges_cover_each_frontend_except_the_cluster_ip() {
     let (frontends, _) = frontends(&service, &LocalFacts::default());
     let open = frontends.iter().filter(|frontend| frontend.sources.is_none());
     assert_eq!(
-        Vec::from_iter(open.map(|frontend| frontend.address)),
+        open.map(|frontend| frontend.address).collect::<Vec<_>>(),
         ["10.96.0.2".parse().ok()]
     );
     let rules: String = part(&service).1.into_values().collect();

@@ -36,7 +36,7 @@ impl Calendar {
             return Err(wrong_count(texts.len()));
         };
         let is_fixed = |text: &str| !text.starts_with(['*', '?']);
-        let fires_once = rules == ScheduleRules::Cron && is_fixed(minute) && is_fixed(hour);
+        let has_fixed_times = is_fixed(minute) && is_fixed(hour);
         let has_fixed_days = is_fixed(day_of_month) && is_fixed(day_of_week);
         let parse = |name, text: &str| Field::parse(name, text);
         let minute = parse(FieldName::Minute, minute)?;
@@ -60,6 +60,7 @@ impl Calendar {
             .collect();
         let never_fires = !either_day && !some_month_has_a_day(day_of_month, month);
         let every_hour = (0..HOURS_OF_A_DAY).all(|value| hour.contains(value));
+        let fires_once = has_fixed_times && (rules == ScheduleRules::Cron || !every_hour);
         Ok(Self {
             any_of,
             never_fires,
@@ -98,6 +99,11 @@ impl Calendar {
             on_old_clock.is_some_and(|firing| firing - change < jump_at(change, zone))
         });
         skipping.or(found)
+    }
+
+    /// Whether a firing stands in for a time that a clock change has skipped.
+    pub(super) fn is_moved(&self, firing: DateTime<Utc>, zone: &Zone) -> bool {
+        self.next_on_clock(firing - SECOND, zone) != Some(firing)
     }
 
     /// The first instant later than `after` at which the clock shows a time of the schedule.

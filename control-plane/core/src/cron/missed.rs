@@ -201,14 +201,10 @@ mod tests {
         // Weekdays at nine: Friday, then Monday to Wednesday. The first distance is three days.
         let span = ("2026-01-02T00:00:00Z", "2026-01-07T12:00:00Z");
         check("0 9 * * mon-fri", "UTC", span, Some("2026-01-07T09:00:00Z"), 2);
-        // Half past one comes twice on this night.
+        // Half past one comes twice on this night, but only a schedule with a star follows the clock.
         let night = ("2026-10-31T12:00:00Z", "2026-11-01T12:00:00Z");
-        check(
-            "30 1 * * *",
-            "America/New_York",
-            night,
-            Some("2026-11-01T06:30:00Z"),
-            7,
-        );
+        let check = |schedule, latest, count| check(schedule, "America/New_York", night, Some(latest), count);
+        check("30 1 * * *", "2026-11-01T05:30:00Z", 1);
+        check("*/30 1 * * *", "2026-11-01T06:30:00Z", 15);
     }
 }

@@ -46,12 +46,14 @@ pub fn duration(text: &str) -> Result<TimeDelta, String> {
 }
 
 /// What five fields mean where Kubernetes and cron differ. The grammar is always that of Kubernetes.
+///
+/// Under both rules, a fixed time of day fires once on the night of a clock change, as in Debian's cron and cronie. Kubernetes itself
+/// skips or repeats that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScheduleRules {
-    /// A time that a clock change skips does not fire, and a repeated one fires twice. `*/2` restricts a day field.
+    /// `*/2` restricts a day field. A schedule for every hour follows the clock, however its hours are written.
     Kubernetes,
-    /// A fixed time fires once in both cases. If a day field begins with a star, both day fields must match. Source: Debian's cron
-    /// and cronie.
+    /// If a day field begins with a star, both day fields must match. Only a minute or hour that begins with a star follows the clock.
     Cron,
 }
 
@@ -70,7 +72,7 @@ enum Rule {
 }
 
 impl Schedule {
-    /// Reads a schedule as Kubernetes would: five fields, or one of the `@` descriptors.
+    /// Reads a schedule by the default rules: five fields, or one of the `@` descriptors.
     ///
     /// # Errors
     /// Names the field that is wrong and says what it may hold.
@@ -99,6 +101,14 @@ impl Schedule {
         match &self.rule {
             Rule::Every(period) => after.checked_add_signed(*period),
             Rule::Calendar(calendar) => calendar.next_after(after, zone),
+        }
+    }
+
+    /// Whether a firing stands in for a time that a clock change has skipped.
+    pub fn is_moved(&self, firing: DateTime<Utc>, zone: &Zone) -> bool {
+        match &self.rule {
+            Rule::Every(_) => false,
+            Rule::Calendar(calendar) => calendar.is_moved(firing, zone),
         }
     }
 

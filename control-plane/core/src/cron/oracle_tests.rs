@@ -1,7 +1,7 @@
 //! Random schedules against an oracle that looks at every minute (or every day) of a window and asks each field's text
 //! whether it names that value. It shares no code with the module: no sets, no crate, no search for clock changes.
 
-use chrono::{DateTime, Datelike, TimeDelta, TimeZone, Timelike, Utc};
+use chrono::{DateTime, Datelike, NaiveDateTime, TimeDelta, TimeZone, Timelike, Utc};
 
 use super::{Schedule, TimeZones, Zone, missed};
 
@@ -157,11 +157,9 @@ fn day_matches(fields: &[Items; 5], month: u32, day: u32, weekday: u32) -> bool 
 /// The begin of one minute of a window, in UTC and as a clock on the wall shows it.
 struct Moment {
     utc: DateTime<Utc>,
-    minute: u32,
-    hour: u32,
-    day: u32,
-    month: u32,
-    weekday: u32,
+    local: NaiveDateTime,
+    /// The times that the clock reaches or passes for the first time: none in a repeated hour, and many after a skipped one.
+    reached: Vec<NaiveDateTime>,
 }
 
 fn random_window(dice: &mut Dice, zone: &Zone) -> Vec<Moment> {
@@ -183,37 +181,42 @@ fn random_window(dice: &mut Dice, zone: &Zone) -> Vec<Moment> {
         )
         .single()
         .expect("a date");
-    let minutes = (0..MINUTES_PER_WINDOW).map(|minutes| {
+    // The hours before the window tell whether it begins in a repeated hour.
+    let mut latest = zone.local(start - TimeDelta::hours(4)).naive_local();
+    let minutes = (-180..MINUTES_PER_WINDOW).map(|minutes| {
         let utc = start + TimeDelta::minutes(minutes);
-        let local = zone.local(utc);
-        Moment {
-            utc,
-            minute: local.minute(),
-            hour: local.hour(),
-            day: local.day(),
-            month: local.month(),
-            weekday: local.weekday().num_days_from_sunday(),
-        }
+        let local = zone.local(utc).naive_local();
+        let ahead = (local - latest).num_minutes();
+        // A change of three hours or more is a correction, after which only the new time counts.
+        let count = if ahead.abs() > 180 { 1 } else { ahead };
+        let reached: Vec<_> = (0..count).map(|back| local - TimeDelta::minutes(back)).collect();
+        latest = reached.first().copied().unwrap_or(latest);
+        Moment { utc, local, reached }
     });
-    minutes.collect()
+    minutes.filter(|at| at.utc >= start).collect()
 }
 
-/// The minutes of a window that the fields name.
-fn firings_in(window: &[Moment], fields: &[Items; 5]) -> Vec<DateTime<Utc>> {
+/// The minutes of a window at which the schedule with this text and these fields is due.
+fn firings_in(window: &[Moment], text: &str, fields: &[Items; 5]) -> Vec<DateTime<Utc>> {
     // Each field is asked once for each value, because a debug build is slow.
     let minutes: Vec<bool> = (0..60).map(|minute| names(&fields[0], minute)).collect();
     let hours: Vec<bool> = (0..24).map(|hour| names(&fields[1], hour)).collect();
     let (minutes, hours) = (minutes.as_slice(), hours.as_slice());
-    let mut firings = Vec::new();
-    for at in window {
-        if minutes[at.minute as usize]
-            && hours[at.hour as usize]
-            && day_matches(fields, at.month, at.day, at.weekday)
-        {
-            firings.push(at.utc);
+    let is_named = |at: &NaiveDateTime| {
+        minutes[at.minute() as usize]
+            && hours[at.hour() as usize]
+            && day_matches(fields, at.month(), at.day(), at.weekday().num_days_from_sunday())
+    };
+    let follows_clock =
+        text.split(' ').take(2).any(|field| field.starts_with(['*', '?'])) || !hours.contains(&false);
+    let is_due = |at: &&Moment| {
+        if follows_clock {
+            is_named(&at.local)
+        } else {
+            at.reached.iter().any(is_named)
         }
-    }
-    firings
+    };
+    window.iter().filter(is_due).map(|at| at.utc).collect()
 }
 
 #[test]
@@ -247,7 +250,7 @@ fn every_minute_of_random_windows() {
         );
         for _ in 0..20 {
             let (text, fields) = random_schedule(dice, false);
-            let expected = firings_in(&window, &fields);
+            let expected = firings_in(&window, &text, &fields);
             let schedule = Schedule::parse(&text).expect(&text);
             // The first hundred and, through `missed`, the last: a debug build is slow.
             let mut at = start;

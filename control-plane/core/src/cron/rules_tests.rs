@@ -23,6 +23,17 @@ const RECORDED: &[(&str, [&[i64]; 2])] = &[
 ];
 
 #[test]
+fn the_rules_of_cron_take_a_list_of_all_hours_for_fixed_times() {
+    let zone = TimeZones::default().find(Some("Europe/Berlin")).unwrap();
+    let schedule = Schedule::parse_by("30 0-23 * * *", ScheduleRules::Cron).unwrap();
+    let first: DateTime<Utc> = "2027-10-31T00:30:00Z".parse().unwrap();
+    assert_eq!(
+        schedule.next_after(first, &zone),
+        Some(first + TimeDelta::hours(2))
+    );
+}
+
+#[test]
 fn schedules_fire_when_cron_ran_them() {
     let zone = TimeZones::default().find(Some("Europe/Berlin")).unwrap();
     for (text, recorded) in RECORDED {

@@ -1,7 +1,7 @@
 //! Finds the due times that have passed, and starts a Job for them if the CronJob allows it.
 
 use bosun_core::cron::{self, Schedule, Zone};
-use bosun_core::kinds::cron_job::unstarted::{Cause, Stretch};
+use bosun_core::kinds::cron_job::unstarted::{Cause, Stretch, Unstarted};
 use bosun_core::kinds::cron_job::{self, CAUGHT_UP_MAX, CatchUp, Options, QUEUED_ANNOTATION, since};
 use bosun_proto::Resource;
 use chrono::{DateTime, TimeDelta, Utc};
@@ -13,6 +13,8 @@ const MANY_MISSED: u64 = 100;
 /// A CronJob that does not catch up on missed starts still runs one that is at most this late: a new leader needs a
 /// moment to take over.
 const ON_TIME: TimeDelta = TimeDelta::seconds(60);
+/// How late a run may start that an earlier leader did not know to be due. A later start would be nearer to the next night's run.
+const UNEXPECTED_LATE_MAX: TimeDelta = TimeDelta::hours(12);
 /// This many skipped starts get an Event each; earlier ones are only counted.
 const SKIPPED_TOLD_MAX: usize = 10;
 
@@ -47,7 +49,7 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     let from = start_of_search(context, &schedule, &zone, last_possible);
     let options = Options::of(context.settings);
     let expected = cron_job::status(context.cron_job).next_schedule_time;
-    let table = Timetable {
+    let mut table = Timetable {
         schedule,
         zone,
         from,
@@ -55,6 +57,8 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         until: DateTime::<Utc>::from(context.now) - options.delay,
         expected: expected.map(|expected| DateTime::<Utc>::from(expected) - options.delay),
     };
+    pass_over_old_clock_change(context, &mut table, options.catch_up);
+    let from = table.from;
     if is_paused(context) {
         let kept = if options.catch_up == CatchUp::All {
             CAUGHT_UP_MAX
@@ -99,6 +103,22 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         tell_skipped(context, &table, first);
     } else {
         hold_unstarted(context);
+    }
+}
+
+/// Keeps an upgrade from starting a run for a clock change of long ago. Leaders up to 0.6.0 had no due time for an hour that the clock
+/// skipped, so the last run of a weekly or yearly CronJob may be older than such a due time. Such a leader has stored a later
+/// `nextScheduleTime`, and no reason why the run has not started.
+fn pass_over_old_clock_change(context: &mut CronJobContext<'_>, table: &mut Timetable, catch_up: CatchUp) {
+    if let Some(due) = table.schedule.next_after(table.from, &table.zone)
+        && table.until - due > UNEXPECTED_LATE_MAX
+        && table.expected > Some(due)
+        && catch_up != CatchUp::All
+        && Unstarted::of(context.cron_job).hold.is_none()
+        && table.schedule.is_moved(due, &table.zone)
+    {
+        since::record_due(&mut context.wanted, due, &table.zone);
+        table.from = due;
     }
 }
 

@@ -1,5 +1,5 @@
 //! Options of a CronJob in annotations, which Kubernetes does not have. Without them, a CronJob behaves as in
-//! Kubernetes.
+//! Kubernetes, except at a [clock change](ScheduleRules).
 
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;

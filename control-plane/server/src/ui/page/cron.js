@@ -109,8 +109,9 @@ function localMatcher([minute, hour, day, month, weekday], zone, rules) {
     return minute.values.has(local.getUTCMinutes()) && hour.values.has(local.getUTCHours()) &&
       month.values.has(local.getUTCMonth() + 1) && (isEitherDay ? isDay || isWeekday : isDay && isWeekday);
   };
-  if (rules !== 'cron' || !minute.isFixed || !hour.isFixed) return (at) => isNamed(onClock(at));
-  // cron runs a fixed time when the clock first reaches or passes it.
+  const isHourly = rules !== 'cron' && hour.values.size === 24;
+  if (isHourly || !minute.isFixed || !hour.isFixed) return (at) => isNamed(onClock(at));
+  // A fixed time is due when the clock first reaches or passes it.
   return (at) => {
     const setBack = onClock(at - 3 * HOUR) + 3 * HOUR - onClock(at);
     if (setBack > 0 && onClock(at - setBack) === onClock(at)) return false;

@@ -16,6 +16,7 @@ pub mod options;
 pub mod output;
 mod person_roles;
 mod pod_stream;
+pub mod progress;
 pub mod raw_terminal;
 pub mod signals;
 mod spelling;

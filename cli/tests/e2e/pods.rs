@@ -228,7 +228,7 @@ fn a_node_is_cordoned_drained_and_taken_back() {
     assert!(cluster.ok("get nodes").contains("Ready,SchedulingDisabled"));
     cluster.bosun(&format!("drain {node}")).refused(&[
         "stays cordoned",
-        "cannot delete Pods that declare no controller (use --force to override): default/bare",
+        "Pod default/bare has no controller that would recreate it: delete it, or add --force",
     ]);
     let drained = cluster.ok(&format!("drain {node} --force --grace-period=1"));
     let expected = format!(
@@ -245,7 +245,7 @@ fn a_node_is_cordoned_drained_and_taken_back() {
 }
 
 #[test]
-fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
+fn a_drain_waits_for_jobs_that_would_not_be_retried() {
     let cluster = Cluster::up();
     let (node, go) = (cluster.name("nodes"), cluster.place.path("go"));
     cluster.apply(pod("database", WAIT));
@@ -253,23 +253,23 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     cluster.wait_field("pods --all", ".status.phase", "Running");
     cluster.apply(job("patient", &wait_for(&go)));
     cluster.wait_field("job/patient", ".status.ready", "1");
-    cluster
-        .bosun(&format!("drain {node} --wait-for-jobs"))
-        .refused(&["use --force to override): default/database, default/proxy"]);
+    cluster.bosun(&format!("drain {node}")).refused(&[
+        "default/database has no controller",
+        "default/proxy has no controller",
+    ]);
     let drain = format!("drain {node} --force --grace-period=1");
     cluster
-        .bosun(&format!("{drain} --wait-for-jobs --timeout 1s"))
-        .refused(&["stays cordoned"]);
+        .bosun(&format!("{drain} --timeout 1s"))
+        .refused(&["stays cordoned", "after 1 s, Job default/patient"]);
 
-    let mut waiting = cluster.begin(&format!("{drain} --wait-for-jobs"));
-    waiting.until("Waiting for job/patient");
+    let mut waiting = cluster.begin(&drain);
+    waiting.until("Waiting: Job default/patient has not finished, and would not be retried");
     assert!(cluster.get("pod/database")["metadata"]["deletionTimestamp"].is_null());
     let mut latecomer = pod("latecomer", WAIT);
     latecomer["spec"]["nodeName"] = json!(node);
     cluster.apply(latecomer);
     cluster.wait_field("pod/latecomer", ".status.phase", "Running");
     cluster.place.file("go", "");
-    waiting.until("The Jobs have left");
     let drained = waiting.end().succeeded();
     for pod in ["database", "latecomer"] {
         assert!(drained.contains(&format!("pod/{pod} evicted")), "{drained}");
@@ -277,11 +277,16 @@ fn a_drain_waits_for_jobs_or_warns_that_it_fails_them() {
     cluster.wait_field("job/patient", ".status.succeeded", "1");
 
     cluster.ok(&format!("uncordon {node}"));
-    cluster.apply(job("hurried", WAIT));
+    let mut hurried = job("hurried", WAIT);
+    hurried["spec"]["backoffLimit"] = json!(1);
+    cluster.apply(hurried);
     cluster.wait_field("job/hurried", ".status.ready", "1");
+    cluster
+        .bosun(&format!("{drain} --wait-for-jobs --timeout 1s"))
+        .refused(&["Job default/hurried has not finished"]);
     let warnings = cluster.bosun(&drain).stderr;
-    assert!(warnings.contains("fails job/hurried"), "{warnings}");
-    assert!(!warnings.contains("job/patient"), "{warnings}");
+    assert!(warnings.contains("its Job retries it"), "{warnings}");
+    assert!(!warnings.contains("patient: "), "{warnings}");
 }
 
 /// Kubernetes' test of the name "Events should be sent by kubelets and the scheduler about pods scheduling and running".

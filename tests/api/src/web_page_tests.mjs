@@ -43,14 +43,22 @@ for (const [schedule, next, second, third] of [
   assert.deepEqual(upcoming(schedule, 'Europe/Berlin', false, expected[0], expected[2] + 1, 'cron'), expected);
 }
 
-// The next runs follow the rules of Kubernetes, also where clocks change.
+// By default too, a time of day comes once where clocks change, and a schedule for every hour follows the clock.
 assert.deepEqual(
   times('0 3 * * *', '', false, '2026-11-25T03:00:00Z', '2026-11-26T12:00:00Z'),
   ['2026-11-25T03:00:00', '2026-11-26T03:00:00']
 );
 assert.deepEqual(
   times('30 2 * * *', 'Europe/Berlin', false, '2026-10-24T00:30:00Z', '2026-10-25T12:00:00Z'),
-  ['2026-10-24T00:30:00', '2026-10-25T00:30:00', '2026-10-25T01:30:00']
+  ['2026-10-24T00:30:00', '2026-10-25T00:30:00']
+);
+assert.deepEqual(
+  times('30 2 * * *', 'Europe/Berlin', false, '2026-03-28T01:30:00Z', '2026-03-29T12:00:00Z'),
+  ['2026-03-28T01:30:00', '2026-03-29T01:00:00']
+);
+assert.deepEqual(
+  times('30 0-23 * * *', 'Europe/Berlin', false, '2026-10-25T00:30:00Z', '2026-10-25T02:00:00Z'),
+  ['2026-10-25T00:30:00', '2026-10-25T01:30:00']
 );
 assert.deepEqual(
   times('0 3 1 * mon', '', false, '2026-11-30T03:00:00Z', '2026-12-02T00:00:00Z'),
@@ -294,18 +302,21 @@ assert.deepEqual(
   [2, 0, 3, 5, 9]
 );
 
-// A drain decides like `bosun drain`.
+// A drain asks before it loses a pod, data or the run of a Job.
 const placed = (name, kind, volumes, phase) =>
   ({metadata: {name, ownerReferences: kind && [{kind, controller: true}]}, spec: {volumes}, status: {phase}});
 const plan = drainPlan([
   placed('daemon', 'DaemonSet', [{emptyDir: {}}]),
   placed('cache', 'ReplicaSet', [{emptyDir: {}}]),
   placed('lone'),
+  placed('backup', 'Job'),
   placed('ended', undefined, [{emptyDir: {}}], 'Failed'),
 ]);
 assert.deepEqual(
-  [plan.evicted, plan.unowned, plan.withData].map((pods) => pods.map(({metadata}) => metadata.name).join()),
-  ['cache,lone,ended', 'lone', 'cache']
+  [plan.evicted, plan.unowned, plan.withData, plan.ofJobs].map(
+    (pods) => pods.map(({metadata}) => metadata.name).join()
+  ),
+  ['cache,lone,backup,ended', 'lone', 'cache', 'backup']
 );
 
 // A screen of 5 columns and 3 rows shows the same wherever the output is divided.

@@ -198,7 +198,7 @@ const COMMANDS: Layers = &[
     &["target"],
     &["manifest"],
     &["command_context"],
-    &["login_servers", "person_roles", "pod_stream"],
+    &["login_servers", "person_roles", "pod_stream", "progress"],
     &["verbs"],
 ];
 

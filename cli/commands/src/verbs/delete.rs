@@ -331,7 +331,7 @@ async fn wait(
 }
 
 /// Waits until it is gone, or has made room for another of its name.
-pub(super) async fn gone(client: &Client, ending: &AwaitedDeletion) -> Result<()> {
+async fn gone(client: &Client, ending: &AwaitedDeletion) -> Result<()> {
     let mut follow = client.follow(Query::of(&ending.key));
     let mut caught_up = false;
     loop {

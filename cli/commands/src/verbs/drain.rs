@@ -1,35 +1,32 @@
-//! Owns `bosun drain`: cordons a node, and evicts the pods on it so that their owners recreate them elsewhere. Pods of
-//! DaemonSets stay, because they belong to the node.
+//! Owns `bosun drain`: cordons a node, and evicts the pods on it so that their owners recreate them elsewhere.
+//! [`bosun_core::admission::drain`] decides which pods go, and when.
 
 use super::cordon;
-use super::delete::{AwaitedDeletion, gone};
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
-use anyhow::{Result, bail};
-use bosun_client::{ApiError, Client, Deleted, Query, Step};
-use bosun_core::admission::node_leave::{DrainDecision, DrainOptions};
-use bosun_core::kinds::{self, controller_of};
+use crate::progress::until_done;
+use anyhow::{Context as _, Result, bail};
+use bosun_client::{Client, Query};
+use bosun_core::admission::drain::{DrainOptions, DrainStep, stays, unfinished_job};
+use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Resource, meta_v1};
 use clap::Args as ClapArgs;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a pod that its budget holds is left alone before it is asked for again.
-const BUDGET_PAUSE: Duration = Duration::from_secs(1);
-
 /// The arguments of `drain`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  bosun drain worker-1 --wait-for-jobs\n  bosun drain worker-1 --force --grace-period 10 --timeout 5m"
+    after_help = "Examples:\n  bosun drain worker-1\n  bosun drain worker-1 --wait-for-jobs\n  bosun drain worker-1 --force --grace-period 10 --timeout 5m"
 )]
 pub struct Args {
     /// The nodes; node/NAME does, too
     #[arg(required = true, value_name = "NODE")]
     nodes: Vec<String>,
-    /// Let the pods of Jobs finish first, instead of evicting them. An eviction fails a Job that has no retry left
+    /// Let all Jobs on the node finish first, and not only those that would not be retried
     #[arg(long)]
     wait_for_jobs: bool,
     /// Also pods that have no owner: nobody recreates them
@@ -47,8 +44,8 @@ pub struct Args {
     /// Delete the pods instead of evicting them: PodDisruptionBudgets are not asked
     #[arg(long)]
     disable_eviction: bool,
-    /// How long to wait; 0 waits for ever
-    #[arg(long, value_name = "SPAN", default_value = "0", value_parser = crate::duration::parse)]
+    /// How long to wait for each node; 0 waits for ever, which is the default with --wait-for-jobs
+    #[arg(long, value_name = "SPAN", default_value = "1h", default_value_if("wait_for_jobs", "true", "0"), value_parser = crate::duration::parse)]
     timeout: Duration,
 }
 
@@ -58,261 +55,150 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     for node in &args.nodes {
         let node = cordon::node_name(node);
         cordon::set(context, &client, node, true).await?;
-        let all = drain(context, &client, node, &args);
-        if args.timeout.is_zero() {
-            all.await?;
-        } else if let Ok(result) = tokio::time::timeout(args.timeout, all).await {
-            result?;
+        let mut drain = Drain {
+            context,
+            client: &client,
+            args: &args,
+            pods: Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}")),
+            evictions: None,
+        };
+        let timeout = if args.timeout.is_zero() {
+            Duration::MAX
         } else {
-            bail!(
-                "not all pods of node \"{node}\" were gone after {} s; evicted pods go on ending, all others \
-                 keep running, and the node stays cordoned",
-                args.timeout.as_secs()
-            );
-        }
+            args.timeout
+        };
+        let drained = until_done(context, timeout, async || drain.step().await).await;
+        drained.with_context(|| format!("unable to drain node \"{node}\", which stays cordoned"))?;
         print_line(&format!("node/{node} drained"))?;
     }
     Ok(())
 }
 
-async fn drain(context: &CommandContext, client: &Client, node: &str, args: &Args) -> Result<()> {
-    let query = Query::new(Kind::Pod, "").fields(&format!("spec.nodeName={node}"));
-    // The Jobs come first, because they may need a database on this node.
-    if args.wait_for_jobs {
-        let mut others = client.list_as::<Pod>(query.clone()).await?;
-        others.retain(|pod| unfinished_job(pod).is_none());
-        // The user should not wait for hours only to be refused.
-        check_may_drain(node, &others, args)?;
-        until_jobs_have_left(context, client, query.clone()).await?;
-    }
-    // A cordon does not stop pods that name their node, so the pods are listed after the wait.
-    let pods = client.list_as::<Pod>(query).await?;
-    check_may_drain(node, &pods, args)?;
-    let evicted = choose(context, &pods, args);
-    try_join_all(evicted.iter().map(|pod| evict(context, client, pod, args))).await?;
-    Ok(())
+/// The drain of one node.
+struct Drain<'a> {
+    context: &'a CommandContext,
+    client: &'a Client,
+    args: &'a Args,
+    pods: Query,
+    /// The pods that have to go; `None` while the drain waits for Jobs. No pod is added later, because the replacement of a pod that names
+    /// its node comes back in spite of the cordon.
+    evictions: Option<Vec<Eviction>>,
 }
 
-/// The pods to evict. Warns of those that stay, and of what an eviction loses.
-fn choose(context: &CommandContext, pods: &[Arc<Pod>], args: &Args) -> Vec<Arc<Pod>> {
-    let mut evicted = Vec::new();
-    for pod in pods {
-        let name = full_name(pod);
-        match decide(pod, args) {
-            DrainDecision::Evicted(warning) => {
-                if let Some(warning) = warning {
-                    context.terminal.warning(&format!("deleting {warning}: {name}"));
-                }
-                if let Some(job) = unfinished_job(pod) {
-                    context.terminal.warning(&format!(
-                        "evicting {name} fails job/{job} unless it has a retry left; --wait-for-jobs lets Jobs finish"
-                    ));
-                }
-                evicted.push(Arc::clone(pod));
+struct Eviction {
+    pod: Arc<Pod>,
+    is_accepted: bool,
+}
+
+impl Drain<'_> {
+    /// Does what is possible now. Returns what the drain waits for, or an empty text.
+    async fn step(&mut self) -> Result<String> {
+        let pods = self.client.list_as::<Pod>(self.pods.clone()).await?;
+        let mut evictions = match self.evictions.take() {
+            Some(evictions) => evictions,
+            None => match self.next_step(&pods).await {
+                DrainStep::Refuse(obstacles) => bail!("{}", obstacles.join("; ")),
+                DrainStep::Wait(jobs) => return Ok(jobs),
+                DrainStep::Evict(chosen) => self.announce(&pods, chosen)?,
+            },
+        };
+        let present: BTreeSet<&str> = pods.iter().map(|pod| pod.metadata().uid.as_str()).collect();
+        for gone in evictions.extract_if(.., |eviction| {
+            !present.contains(eviction.pod.metadata().uid.as_str())
+        }) {
+            print_line(&format!("pod/{} evicted", gone.pod.metadata().name))?;
+        }
+        let held = try_join_all(evictions.iter_mut().map(|eviction| self.evict(eviction))).await?;
+        let ending = evictions
+            .first()
+            .map(|eviction| format!("{} has not ended", eviction.pod.key()));
+        self.evictions = Some(evictions);
+        Ok(held.into_iter().flatten().next().or(ending).unwrap_or_default())
+    }
+
+    async fn next_step(&self, pods: &[Arc<Pod>]) -> DrainStep {
+        let keys: BTreeSet<Key> = pods.iter().filter_map(|pod| unfinished_job(pod)).collect();
+        let jobs = keys
+            .iter()
+            .map(|key| self.client.get_as::<Job>(&key.namespace, &key.name));
+        // The drain waits for a Job that it cannot read, as a user may evict pods without that permission.
+        let jobs: Vec<Arc<Job>> = join_all(jobs).await.into_iter().flatten().collect();
+        let options = DrainOptions {
+            force: self.args.force,
+            delete_emptydir_data: self.args.delete_emptydir_data,
+            wait_for_jobs: self.args.wait_for_jobs,
+        };
+        options.next_step(pods, &jobs, self.context.now())
+    }
+
+    /// Says which pods go and which stay.
+    fn announce(&self, pods: &[Arc<Pod>], chosen: Vec<(Arc<Pod>, Option<&str>)>) -> Result<Vec<Eviction>> {
+        let terminal = &self.context.terminal;
+        let full_name = |pod: &Pod| format!("{}/{}", pod.metadata().namespace, pod.metadata().name);
+        for pod in pods.iter().filter(|pod| stays(pod)) {
+            terminal.warning(&format!(
+                "ignoring Pods managed by a DaemonSet: {}",
+                full_name(pod)
+            ));
+        }
+        let mut evictions = Vec::new();
+        for (pod, warning) in chosen {
+            print_line(&format!("evicting pod {}", full_name(&pod)))?;
+            if let Some(warning) = warning {
+                terminal.warning(&format!("{}: {warning}", pod.key()));
             }
-            DrainDecision::Left(what) => context.terminal.warning(&format!("ignoring {what}: {name}")),
-            DrainDecision::Kept(..) => {}
+            evictions.push(Eviction {
+                pod,
+                is_accepted: false,
+            });
         }
+        Ok(evictions)
     }
-    evicted
-}
 
-/// Fails if some of the pods may be deleted only with an option that the user has not given.
-fn check_may_drain(node: &str, pods: &[Arc<Pod>], args: &Args) -> Result<()> {
-    let mut kept: Vec<(String, Vec<String>)> = Vec::new();
-    for pod in pods {
-        if let DrainDecision::Kept(what, option) = decide(pod, args) {
-            let reason = format!("cannot delete {what} (use {option} to override)");
-            match kept.iter_mut().find(|(other, _)| *other == reason) {
-                Some((_, names)) => names.push(full_name(pod)),
-                None => kept.push((reason, vec![full_name(pod)])),
-            }
+    /// Asks for the end of a pod, unless the servers have accepted that. Returns why a budget holds the pod.
+    async fn evict(&self, eviction: &mut Eviction) -> Result<Option<String>> {
+        if eviction.is_accepted {
+            return Ok(None);
         }
-    }
-    if kept.is_empty() {
-        return Ok(());
-    }
-    let reasons: Vec<String> = kept
-        .iter()
-        .map(|(reason, names)| format!("{reason}: {}", names.join(", ")))
-        .collect();
-    bail!(
-        "unable to drain node \"{node}\", which stays cordoned: {}",
-        reasons.join("; ")
-    )
-}
-
-fn full_name(pod: &Pod) -> String {
-    format!("{}/{}", pod.metadata().namespace, pod.metadata().name)
-}
-
-fn decide(pod: &Pod, args: &Args) -> DrainDecision {
-    let options = DrainOptions {
-        force: args.force,
-        delete_emptydir_data: args.delete_emptydir_data,
-    };
-    options.decide(pod)
-}
-
-/// The name of the pod's Job, unless the pod has finished.
-fn unfinished_job(pod: &Pod) -> Option<&str> {
-    let job = controller_of(pod.metadata()).filter(|owner| owner.kind == Kind::Job.info().kind)?;
-    (!kinds::pod::is_finished(pod)).then_some(&job.name)
-}
-
-/// Waits until no pod of this query is the unfinished pod of a Job, and says once for each Job that it waits for it.
-async fn until_jobs_have_left(context: &CommandContext, client: &Client, query: Query) -> Result<()> {
-    let mut pods = client.follow(query);
-    while !matches!(pods.next().await?, Step::CaughtUp) {}
-    let mut told = BTreeSet::new();
-    loop {
-        let jobs = pods.known().iter().filter_map(|(key, pod)| {
-            let job = unfinished_job(Pod::from_object(pod)?)?;
-            Some(format!("job/{job} in the namespace {}", key.namespace))
-        });
-        let jobs: BTreeSet<String> = jobs.collect();
-        if jobs.is_empty() {
-            if !told.is_empty() {
-                context
-                    .terminal
-                    .note("The Jobs have left the node. Their finished pods are evicted with the others.");
-            }
-            return Ok(());
-        }
-        for job in jobs.difference(&told) {
-            context.terminal.note(&format!("Waiting for {job}."));
-        }
-        told = jobs;
-        pods.next().await?;
-    }
-}
-
-/// Ends a pod, as soon as its budgets allow it, and waits until it is gone.
-async fn evict(context: &CommandContext, client: &Client, pod: &Pod, args: &Args) -> Result<()> {
-    let metadata = pod.metadata();
-    print_line(&format!("evicting pod {}", full_name(pod)))?;
-    let key = Key::new(Kind::Pod, &metadata.namespace, &metadata.name);
-    let options = meta_v1::DeleteOptions {
-        grace_period_seconds: (args.grace_period >= 0).then_some(args.grace_period),
-        preconditions: Some(meta_v1::Preconditions {
-            uid: Some(metadata.uid.clone()),
+        let key = eviction.pod.key();
+        let options = meta_v1::DeleteOptions {
+            grace_period_seconds: (self.args.grace_period >= 0).then_some(self.args.grace_period),
+            preconditions: Some(meta_v1::Preconditions {
+                uid: Some(eviction.pod.metadata().uid.clone()),
+                ..Default::default()
+            }),
             ..Default::default()
-        }),
-        ..Default::default()
-    };
-    match end(context, client, &key, options, args.disable_eviction).await {
-        Ok(deleted) if deleted.gone => {}
-        Ok(_) => {
-            let uid = metadata.uid.clone();
-            gone(client, &AwaitedDeletion { key, uid }).await?;
+        };
+        let answer = if self.args.disable_eviction {
+            self.client.delete(&key, options).await
+        } else {
+            self.client.evict(&key.namespace, &key.name, options).await
+        };
+        match answer {
+            Ok(_) => eviction.is_accepted = true,
+            Err(error) if error.is_held_by_budget() => return Ok(Some(error.to_string())),
+            // The pod is gone, or another pod has its name. The next step sees that.
+            Err(error) if error.is_not_found() || error.is_conflict() => {}
+            Err(error) => return Err(error.into()),
         }
-        // Gone already, or another one of its name.
-        Err(error) if error.is_not_found() || error.is_conflict() => {}
-        Err(error) => return Err(error.into()),
-    }
-    Ok(print_line(&format!("pod/{} evicted", metadata.name))?)
-}
-
-/// Asks for a pod's end until it may begin.
-async fn end(
-    context: &CommandContext,
-    client: &Client,
-    key: &Key,
-    options: meta_v1::DeleteOptions,
-    disable_eviction: bool,
-) -> Result<Deleted, ApiError> {
-    if disable_eviction {
-        return client.delete(key, options).await;
-    }
-    let mut told = false;
-    loop {
-        match client.evict(&key.namespace, &key.name, options.clone()).await {
-            Err(error) if error.is_held_by_budget() => {
-                if !told {
-                    context.terminal.warning(&format!("waiting, since {error}"));
-                }
-                told = true;
-                tokio::time::sleep(BUDGET_PAUSE).await;
-            }
-            other => return other,
-        }
+        Ok(None)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use bosun_proto::Object;
-    use serde_json::{Value, json};
-
-    fn pod(owner: Option<&str>, volume: Option<Value>, phase: &str) -> Arc<Pod> {
-        let owners = owner.map(
-            |kind| json!([{"apiVersion": "v1", "kind": kind, "name": "o", "uid": "u", "controller": true}]),
-        );
-        let (object, unknown) = Object::from_json(json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": "p", "namespace": "default", "ownerReferences": owners.unwrap_or(json!([]))},
-            "spec": {"containers": [{"name": "a"}], "volumes": volume.map_or(json!([]), |volume| json!([volume]))},
-            "status": {"phase": phase},
-        }))
-        .expect("a pod");
-        assert!(unknown.is_empty());
-        Arc::clone(Pod::from_object(&object).expect("a pod"))
-    }
 
     #[test]
-    fn what_would_be_lost_is_deleted_only_with_leave() {
-        let args = |force, data| Args {
-            nodes: Vec::new(),
-            wait_for_jobs: false,
-            force,
-            _ignore_daemonsets: false,
-            delete_emptydir_data: data,
-            grace_period: -1,
-            disable_eviction: false,
-            timeout: Duration::ZERO,
-        };
-        let (none, all) = (args(false, false), args(true, true));
-        let data = json!({"name": "d", "emptyDir": {}});
-        let bare = "Pods that declare no controller";
-        for (pod, without, with) in [
-            (
-                pod(Some("Job"), None, "Running"),
-                DrainDecision::Evicted(None),
-                DrainDecision::Evicted(None),
-            ),
-            (
-                pod(None, None, "Running"),
-                DrainDecision::Kept(bare, "--force"),
-                DrainDecision::Evicted(Some(bare)),
-            ),
-            (
-                pod(None, Some(data.clone()), "Succeeded"),
-                DrainDecision::Evicted(None),
-                DrainDecision::Evicted(None),
-            ),
-            (
-                pod(Some("ReplicaSet"), Some(data), "Running"),
-                DrainDecision::Kept("Pods with local storage", "--delete-emptydir-data"),
-                DrainDecision::Evicted(None),
-            ),
-            (
-                pod(
-                    Some("ReplicaSet"),
-                    Some(json!({"name": "h", "hostPath": {"path": "/"}})),
-                    "Running",
-                ),
-                DrainDecision::Evicted(None),
-                DrainDecision::Evicted(None),
-            ),
-            (
-                pod(Some("DaemonSet"), None, "Running"),
-                DrainDecision::Left("Pods managed by a DaemonSet"),
-                DrainDecision::Left("Pods managed by a DaemonSet"),
-            ),
+    fn only_a_drain_that_waits_for_all_jobs_has_no_timeout() {
+        for (options, seconds) in [
+            ("", 3_600),
+            ("--wait-for-jobs", 0),
+            ("--wait-for-jobs --timeout 5s", 5),
         ] {
-            assert_eq!((decide(&pod, &none), decide(&pod, &all)), (without, with));
+            let words = ["drain", "n1"].into_iter().chain(options.split_whitespace());
+            let matches = Args::augment_args(clap::Command::new("drain")).get_matches_from(words);
+            assert_eq!(matches.get_one("timeout"), Some(&Duration::from_secs(seconds)));
         }
     }
 

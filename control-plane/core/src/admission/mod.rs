@@ -14,6 +14,7 @@ pub mod default_account;
 pub mod deferred_eviction;
 pub mod deletion;
 pub mod disruption;
+pub mod drain;
 mod ephemeral_containers;
 mod eviction;
 mod job_retry;

@@ -2,60 +2,18 @@
 
 use std::sync::Arc;
 
-use bosun_proto::core_v1::{Node, PersistentVolume, Pod, Volume};
+use bosun_proto::batch_v1::Job;
+use bosun_proto::core_v1::{Node, PersistentVolume};
 use bosun_proto::images::{copies, image_of};
 use bosun_proto::meta_v1::DeleteOptions;
+use bosun_proto::node_loss::waits_for_its_node;
 use bosun_proto::{Key, Kind, Resource, Time};
 
+use super::drain::{DrainOptions, DrainStep, stays, unfinished_job};
 use super::{DeleteRequest, delete, evict};
-use crate::kinds::{self, node, persistent_volume, pod};
+use crate::kinds::{node, persistent_volume, pod};
 use crate::state::{Snapshot, Write};
-use crate::volumes::ephemeral;
-
-/// What a user allows a drain to destroy.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct DrainOptions {
-    /// Pods that no controller would recreate.
-    pub force: bool,
-    /// The files in emptyDir volumes.
-    pub delete_emptydir_data: bool,
-}
-
-/// What a drain does with one pod.
-#[derive(Debug, PartialEq, Eq)]
-pub enum DrainDecision {
-    /// It is deleted; with a warning, if something is lost by it.
-    Evicted(Option<&'static str>),
-    /// It stays, and why that may be said.
-    Left(&'static str),
-    /// It must not be deleted without leave; why, and which option gives it.
-    Kept(&'static str, &'static str),
-}
-
-impl DrainOptions {
-    /// Source: `kubectl drain`.
-    pub fn decide(self, pod: &Pod) -> DrainDecision {
-        let owner = kinds::controller_of(pod.metadata());
-        if pod::is_finished(pod) {
-            return DrainDecision::Evicted(None);
-        }
-        if owner.is_some_and(|owner| owner.kind == "DaemonSet") {
-            return DrainDecision::Left("Pods managed by a DaemonSet");
-        }
-        let is_empty_dir = |volume: &Volume| {
-            let source = volume.volume_source.as_ref();
-            source.is_some_and(|source| source.empty_dir.is_some())
-        };
-        match (owner.is_none(), pod::spec(pod).volumes.iter().any(is_empty_dir)) {
-            (true, _) if !self.force => DrainDecision::Kept("Pods that declare no controller", "--force"),
-            (_, true) if !self.delete_emptydir_data => {
-                DrainDecision::Kept("Pods with local storage", "--delete-emptydir-data")
-            }
-            (true, _) => DrainDecision::Evicted(Some("Pods that declare no controller")),
-            (false, _) => DrainDecision::Evicted(None),
-        }
-    }
-}
+use crate::volumes::{ephemeral, holders};
 
 /// What comes next for a node that leaves.
 #[derive(Debug)]
@@ -69,7 +27,7 @@ pub enum LeaveStep {
 }
 
 /// What would be lost if the node left, each with the way to save it.
-pub fn obstacles(snapshot: &Snapshot, name: &str, options: DrainOptions) -> Vec<String> {
+pub fn obstacles(snapshot: &Snapshot, name: &str, options: DrainOptions, now: Time) -> Vec<String> {
     let volumes = snapshot
         .all::<PersistentVolume>(None)
         .filter(|volume| persistent_volume::only_node(volume) == Some(name) && !ephemeral::is_directory(volume))
@@ -81,19 +39,38 @@ pub fn obstacles(snapshot: &Snapshot, name: &str, options: DrainOptions) -> Vec<
                 claim.namespace, claim.name
             )
         });
-    let pods = snapshot
+    // Only the agent can confirm the end of these pods, but they would outlast the agent.
+    let daemons = snapshot
         .pods_on(name)
-        .filter_map(|pod| match options.decide(pod) {
-            DrainDecision::Kept(what, option) => Some(format!(
-                "{} is among the {what}: delete it, or add {option}",
+        .filter(|pod| stays(pod) && (waits_for_its_node(pod) || holders::is_single_writer(snapshot, pod)))
+        .map(|pod| {
+            format!(
+                "{} of a DaemonSet has a single-writer volume or the policy `wait`, so it has to end before the agent does: take the \
+                 DaemonSet off this node, for example with a nodeSelector",
                 pod.key()
-            )),
-            DrainDecision::Evicted(_) | DrainDecision::Left(_) => None,
+            )
         });
-    volumes.chain(pods).collect()
+    let mut found: Vec<String> = volumes.chain(daemons).collect();
+    if let DrainStep::Refuse(pods) = next_step(snapshot, name, options, now) {
+        found.extend(pods);
+    }
+    found
 }
 
-/// Cordons the node, evicts its pods as their budgets allow, and waits until other nodes have its loaded images.
+/// Leaves finished pods out, because they are deleted with the Node.
+fn next_step(snapshot: &Snapshot, name: &str, options: DrainOptions, now: Time) -> DrainStep {
+    let pods: Vec<_> = snapshot
+        .pods_on(name)
+        .filter(|pod| !pod::is_finished(pod))
+        .cloned()
+        .collect();
+    let jobs = pods
+        .iter()
+        .filter_map(|pod| snapshot.find_key::<Job>(&unfinished_job(pod)?).cloned());
+    options.next_step(&pods, &jobs.collect::<Vec<_>>(), now)
+}
+
+/// Cordons and drains the node. Then waits until the node has released its volumes, and other nodes have its loaded images.
 pub fn drain(snapshot: &Snapshot, stored: &Arc<Node>, options: DrainOptions, now: Time) -> LeaveStep {
     let name = &stored.metadata().name;
     if !node::spec(stored).unschedulable {
@@ -102,10 +79,13 @@ pub fn drain(snapshot: &Snapshot, stored: &Arc<Node>, options: DrainOptions, now
         node::taints::follow_conditions(&mut cordoned, now);
         return LeaveStep::Write(vec![Write::replace(&stored.clone().into(), cordoned)]);
     }
-    let is_due =
-        |pod: &&Arc<Pod>| !pod::is_finished(pod) && matches!(options.decide(pod), DrainDecision::Evicted(_));
+    let evicted = match next_step(snapshot, name, options, now) {
+        DrainStep::Refuse(obstacles) => return LeaveStep::Wait(obstacles.join("; ")),
+        DrainStep::Wait(jobs) => return LeaveStep::Wait(jobs),
+        DrainStep::Evict(pods) => pods,
+    };
     let mut awaited = None;
-    for pod in snapshot.pods_on(name).filter(is_due) {
+    for (pod, _) in evicted {
         match evict(snapshot, &request(pod.key()), now) {
             Ok(admitted) if !admitted.writes.is_empty() => return LeaveStep::Write(admitted.writes),
             Ok(_) => awaited = awaited.or(Some(format!("{} has not ended", pod.key()))),
@@ -113,8 +93,16 @@ pub fn drain(snapshot: &Snapshot, stored: &Arc<Node>, options: DrainOptions, now
         }
     }
     awaited
+        .or_else(|| unreleased_volume(snapshot, name))
         .or_else(|| only_copy(snapshot, name))
         .map_or(LeaveStep::Done, LeaveStep::Wait)
+}
+
+fn unreleased_volume(snapshot: &Snapshot, name: &str) -> Option<String> {
+    Some(format!(
+        "the node has not released {}, and may still write to it: its agent has to run, and to reach the storage",
+        holders::awaiting_release(snapshot, name)?.key()
+    ))
 }
 
 /// Names a loaded image that only this node has.
@@ -131,19 +119,13 @@ fn only_copy(snapshot: &Snapshot, name: &str) -> Option<String> {
     ))
 }
 
-/// Deletes the Node and its key. The machine has stopped its agent and all containers.
+/// Deletes the Node and its key. The machine has stopped its agent and all containers. But its kernel still runs and may write to
+/// a volume, so this never declares the machine off.
 pub fn remove(snapshot: &Snapshot, stored: &Arc<Node>, now: Time) -> LeaveStep {
     match delete(snapshot, &request(stored.key()), now) {
         Ok(admitted) if admitted.writes.is_empty() => LeaveStep::Wait("the Node has finalizers".to_owned()),
         Ok(admitted) => LeaveStep::Write(admitted.writes),
-        // Pods of DaemonSets still count as running, or hold a volume.
-        Err(_) if !node::is_ready(stored) && !node::is_declared_off(stored) => {
-            LeaveStep::Write(vec![Write::replace(
-                &stored.clone().into(),
-                node::taints::with_declared_off(stored),
-            )])
-        }
-        Err(_) => LeaveStep::Wait("the servers have not given up the node's last pods".to_owned()),
+        Err(refusal) => LeaveStep::Wait(refusal.to_string()),
     }
 }
 

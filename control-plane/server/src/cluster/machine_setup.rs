@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use bosun_core::admission::node_leave::{self, DrainOptions, LeaveStep};
+use bosun_core::admission::drain::DrainOptions;
+use bosun_core::admission::node_leave::{self, LeaveStep};
 use bosun_core::kinds::node::is_ready;
 use bosun_core::kinds::persistent_volume_claim;
 use bosun_core::state::Snapshot;
@@ -64,8 +65,9 @@ impl MachineSetupService {
         let options = DrainOptions {
             force: request.force,
             delete_emptydir_data: request.delete_emptydir_data,
+            wait_for_jobs: false,
         };
-        let obstacles = node_leave::obstacles(&self.replica.snapshot(), name, options);
+        let obstacles = node_leave::obstacles(&self.replica.snapshot(), name, options, self.replica.now());
         if !obstacles.is_empty() {
             let list = obstacles.join("\n- ");
             return Err(Status::failed_precondition(format!(

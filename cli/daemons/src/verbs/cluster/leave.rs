@@ -1,7 +1,6 @@
 //! `bosun cluster leave`: takes this machine out of its cluster, and cleans it. Each step is skipped if its result is there.
 
 use super::data_directories::{AGENT_DIRECTORY, DataDirectories};
-use super::progress::until_done;
 use super::role::{agent_client, explain, keyring_client};
 use super::settings::{AGENT_FILE, SERVER_FILE};
 use super::systemd::{self, AGENT_UNIT, BACKUP_TIMER, INIT_UNIT, SERVER_UNIT};
@@ -11,6 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use bosun_client::{Client, ServerEntry};
 use bosun_commands::command_context::{CommandContext, DEFAULT_SERVER};
 use bosun_commands::output::terminal::print_line;
+use bosun_commands::progress::until_done;
 use bosun_commands::verbs::servers::is_silent;
 use bosun_proto::node::ChangeNodeRequest;
 use bosun_proto::node::change_node_request::Change;
@@ -231,7 +231,8 @@ impl Departure<'_> {
         print_line("This machine belongs to no cluster now, and can join one.")?;
         if self.args.without_cluster {
             print_line(&format!(
-                "If its cluster still runs, run there: bosun declare-off {0}; bosun delete node {0}; bosun servers remove {0}",
+                "If its cluster still runs, reboot this machine, because its kernel may still write to shared volumes. Then run in the \
+                 cluster: bosun declare-off {0}; bosun delete node {0}; bosun servers remove {0}",
                 self.name
             ))?;
         } else if self.directories.server.stored.is_some() {

@@ -1,7 +1,7 @@
 //! Lets the agent in, starts it, and waits until its node is Ready.
 
 use super::data_directories::AGENT_DIRECTORY;
-use super::progress::{until_done, wait_for};
+use super::progress::wait_for;
 use super::role::{Role, agent_client, explain, own_node, require_own_node};
 use super::set_up::SetUp;
 use super::settings::{self, AGENT_FILE, INVITATION};
@@ -9,6 +9,7 @@ use super::systemd::{self, AGENT_UNIT, Invocation};
 use crate::setup::node_key;
 use anyhow::{Result, bail};
 use bosun_client::Client;
+use bosun_commands::progress::until_done;
 use bosun_commands::verbs::invite::invite_one_node;
 use bosun_core::kinds::node;
 use bosun_identity::{AuthorityDigest, InvitationText};

@@ -51,13 +51,28 @@ pub fn decide(job: &Job, failed: &Pod) -> Option<MatchedRule> {
 /// The action of the first rule that matches every pod with the condition DisruptionTarget.
 pub(super) fn action_for_disruption(spec: &JobSpec) -> Option<Action> {
     let mut rules = spec.pod_failure_policy.as_ref()?.rules.iter();
-    let rule = rules.find(|rule| {
-        let mut patterns = rule.on_pod_conditions.iter();
-        patterns.any(|pattern| {
-            pattern.r#type == "DisruptionTarget" && matches!(pattern.status.as_str(), "" | "True")
-        })
-    })?;
-    Some(action(&rule.action))
+    Some(action(&rules.find(|rule| matches_disruption(rule))?.action))
+}
+
+/// The worst action that an evicted pod may get. Its exit code is not known yet, so every rule up to the first one for disruptions may match.
+pub(crate) fn worst_action_for_eviction(spec: &JobSpec) -> Action {
+    let mut may_count = false;
+    for rule in spec.pod_failure_policy.iter().flat_map(|policy| &policy.rules) {
+        match action(&rule.action) {
+            fatal @ (Action::FailJob | Action::FailIndex) => return fatal,
+            Action::Ignore if matches_disruption(rule) && !may_count => return Action::Ignore,
+            Action::Ignore | Action::Count if matches_disruption(rule) => break,
+            Action::Ignore => {}
+            Action::Count => may_count = true,
+        }
+    }
+    Action::Count
+}
+
+fn matches_disruption(rule: &PodFailurePolicyRule) -> bool {
+    let mut patterns = rule.on_pod_conditions.iter();
+    patterns
+        .any(|pattern| pattern.r#type == "DisruptionTarget" && matches!(pattern.status.as_str(), "" | "True"))
 }
 
 fn action(name: &str) -> Action {

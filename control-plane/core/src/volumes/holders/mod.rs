@@ -20,6 +20,7 @@ pub(super) use assignment::AllowedNodes;
 pub use assignment::record;
 pub(crate) use assignment::recorded_volumes;
 pub use proofs::{after_reboot, fence, fences_of_lost_node, has_signed_off_released, release};
+pub(crate) use usage::is_single_writer;
 pub use usage::writes_to;
 
 /// The first format of entries whose readers all follow the record.
@@ -58,6 +59,16 @@ fn held_by<'a>(
 pub(crate) fn awaiting_proof<'a>(snapshot: &'a Snapshot, node: &'a str) -> Option<&'a Arc<PersistentVolume>> {
     let (volume, _) = held_by(snapshot, node).find(|(_, holder)| !holder.fenced && !holder.shared)?;
     are_in_force(snapshot).then_some(volume)
+}
+
+/// A volume that no pod of the node needs any more, and that the node has not released.
+pub(crate) fn awaiting_release<'a>(
+    snapshot: &'a Snapshot,
+    node: &'a str,
+) -> Option<&'a Arc<PersistentVolume>> {
+    let mut volumes =
+        held_by(snapshot, node).filter_map(|(volume, holder)| (!holder.fenced).then_some(volume));
+    volumes.find(|volume| !usage::using_nodes(snapshot, volume).contains_key(node))
 }
 
 /// Whether the node may have a mount of a volume that was taken from it.

@@ -41,6 +41,17 @@ pub(crate) fn access(pod: &Pod, claim: &PersistentVolumeClaim, volume: &Persiste
     (is_for_one_node && writes && !export.read_only).then_some(Access::NfsWriter)
 }
 
+/// Whether the pod has a volume that no other node gets without a proof about the pod's node.
+pub(crate) fn is_single_writer(snapshot: &Snapshot, pod: &Pod) -> bool {
+    let mut uses = volumes::claims_of(pod).filter_map(|named| {
+        let claim = snapshot.find::<PersistentVolumeClaim>(&pod.metadata().namespace, &named.name)?;
+        let volume =
+            snapshot.find::<PersistentVolume>("", &persistent_volume_claim::spec(claim).volume_name)?;
+        access(pod, claim, volume)
+    });
+    uses.any(|access| access != Access::Shared)
+}
+
 /// Whether a container may write to a volume of its pod, as far as the pod decides that.
 pub fn writes_to(spec: &PodSpec, volume: &Volume) -> bool {
     let source = volume.volume_source.as_ref();

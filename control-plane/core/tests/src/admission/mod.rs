@@ -4,6 +4,7 @@ mod account_tests;
 mod admission_tests;
 mod binding_tests;
 mod defaults_tests;
+mod drain_tests;
 mod ephemeral_container_tests;
 mod eviction_tests;
 mod job_retry_tests;

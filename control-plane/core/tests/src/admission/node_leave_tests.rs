@@ -1,6 +1,7 @@
 //! A node leaves without losing data, and within the budgets of its pods.
 
-use bosun_core::admission::node_leave::{self, DrainOptions, LeaveStep};
+use bosun_core::admission::drain::DrainOptions;
+use bosun_core::admission::node_leave::{self, LeaveStep};
 use bosun_core::kinds::storage_class;
 use bosun_core::node_health::NodeHealth;
 use bosun_proto::core_v1::Node;
@@ -49,7 +50,7 @@ fn claims_and_pods_that_would_be_lost_keep_a_node() {
             force,
             ..DrainOptions::default()
         };
-        node_leave::obstacles(&fixture.snapshot(), node, options).join("\n")
+        node_leave::obstacles(&fixture.snapshot(), node, options, fixture.now()).join("\n")
     };
     assert_eq!(obstacles(&fixture, "n2", false), "");
     assert!(obstacles(&fixture, "n1", false).contains("add --force"));

@@ -1,5 +1,5 @@
-// Drains a node as `bosun drain` does: cordons it, and evicts its pods. The browser does the work, so a drain stops
-// when its tab is closed.
+// Drains a node: cordons it, and evicts its pods. The browser does the work, so a drain stops when its tab is closed.
+// For that reason it does not wait for Jobs as `bosun drain` does, but asks before it evicts their pods.
 // @ts-check
 
 import {ask, tell} from './actions.js';
@@ -47,9 +47,9 @@ export function drainProgress(node) {
 }
 
 /**
- * The pods that a drain evicts, and those among them that are lost or lose data.
+ * The pods that a drain evicts, and those among them that are lost, lose data, or may fail their Job.
  * @param {Pod[]} pods
- * @returns {{evicted: Pod[], unowned: Pod[], withData: Pod[]}}
+ * @returns {{evicted: Pod[], unowned: Pod[], withData: Pod[], ofJobs: Pod[]}}
  */
 export function drainPlan(pods) {
   const evicted = pods.filter((pod) => hasEnded(pod) || owner(pod)?.kind !== 'DaemonSet');
@@ -58,12 +58,13 @@ export function drainPlan(pods) {
     evicted,
     unowned: active.filter((pod) => !owner(pod)),
     withData: active.filter(({spec}) => spec.volumes?.some(({emptyDir}) => emptyDir)),
+    ofJobs: active.filter((pod) => owner(pod)?.kind === 'Job'),
   };
 }
 
 /** @param {string} node */
 async function askToDrain(node) {
-  const {evicted, unowned, withData} = drainPlan(await podsOn(node));
+  const {evicted, unowned, withData, ofJobs} = drainPlan(await podsOn(node));
   /** @type {(pods: Pod[], text: string) => View} */
   const consent = (pods, text) =>
     pods.length > 0 && h('label', {}, h('input', {type: 'checkbox', required: true}), `${text}: ${names(pods)}`);
@@ -76,8 +77,9 @@ async function askToDrain(node) {
       'Pods of DaemonSets stay. Keep this tab open until the drain is done.'),
     consent(unowned, 'Delete the pods that no controller recreates'),
     consent(withData, 'Delete the data in emptyDir volumes of'),
+    consent(ofJobs, 'Stop the pods of Jobs, which fail unless they have a retry left (bosun drain would wait)'),
   ];
-  ask(`Drain ${node}?`, text, 'Drain', () => run(node, [...unowned, ...withData]));
+  ask(`Drain ${node}?`, text, 'Drain', () => run(node, [...unowned, ...withData, ...ofJobs]));
 }
 
 /**
@@ -89,8 +91,8 @@ async function run(node, accepted) {
   drains.set(node, drain);
   try {
     await patch(apiPath('node', {name: node}), {spec: {unschedulable: true}});
-    const {evicted, unowned, withData} = drainPlan(await podsOn(node));
-    const unasked = [...new Set([...unowned, ...withData])].filter((pod) => !isAmong(pod, accepted));
+    const {evicted, unowned, withData, ofJobs} = drainPlan(await podsOn(node));
+    const unasked = [...new Set([...unowned, ...withData, ...ofJobs])].filter((pod) => !isAmong(pod, accepted));
     if (unasked.length) throw new Error(`${names(unasked)} came while you were asked. Drain the cordoned node again`);
     await evictAll(node, evicted, drain);
   } catch (error) {

@@ -8,6 +8,9 @@ use bosun_proto::volumes::{CSI_VOLUMES, RELEASES_VOLUMES, VOLUMES_RELEASED};
 
 use super::*;
 
+#[path = "leave_tests.rs"]
+mod leave;
+
 const STOPS: &str = "bosun.dev/on-node-loss: stop";
 
 /// Two nodes whose agents release volumes.

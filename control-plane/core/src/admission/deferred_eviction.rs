@@ -14,6 +14,7 @@ use super::disruption::{self, reason};
 use crate::kinds::deployment::{self, DeploymentBudget};
 use crate::kinds::pod;
 use crate::state::{Snapshot, Write};
+use crate::volumes::one_writer;
 
 /// How long an evicted pod waits for a ready replacement.
 const WAIT_SECONDS_MAX: i64 = 120;
@@ -35,7 +36,7 @@ pub(super) fn is_needed(snapshot: &Snapshot, evicted: &Pod) -> bool {
     let mut siblings = snapshot.controlled_by::<Pod>(&set.metadata().uid);
     serves(evicted)
         && !pod::is_single_copy(evicted)
-        && owner.is_some_and(|owner| DeploymentBudget::of(deployment::spec(owner)).surge > 0)
+        && owner.is_some_and(|owner| DeploymentBudget::of(deployment::spec(owner)).surge > 0 && !one_writer::is_needed(snapshot, owner))
         && snapshot.services_selecting(evicted).next().is_some()
         && siblings.all(|pod| !serves(pod) || is_cordoned(pod))
 }

@@ -13,6 +13,7 @@ mod handover;
 pub mod holders;
 pub mod lines;
 pub mod maintenance;
+pub mod one_writer;
 mod matching;
 mod origins;
 mod pod_volumes;

@@ -19,6 +19,7 @@ use super::handover::{Handover, other_user, used_by};
 use super::holders::AllowedNodes;
 use super::maintenance;
 use super::matching::{gets_volume_with_pod, suitable_volumes, why_unbound};
+use super::one_writer;
 use super::origins::Origins;
 use super::provisioning::{external_class, selected_node};
 use super::{TakenStorage, disk_bytes};
@@ -133,7 +134,7 @@ impl PodVolumes {
             self.await_handover(problem).users.push(user.clone());
         } else if let Some(other) = snapshot
             .pods_with_claim(key)
-            .find(|other| pod::is_ending_unconfirmed(other))
+            .find(|other| pod::is_ending_unconfirmed(other) || one_writer::waits_for(snapshot, pod, other))
         {
             return Err(format!(
                 "persistentvolumeclaim {name:?} is used by pod {:?}, which is being deleted and may still run",

@@ -7,9 +7,10 @@ use bosun_core::kinds::controller_reference;
 use bosun_core::kinds::depends_on::{Dependency, dependencies};
 use bosun_core::kinds::deployment::conditions::PROGRESSING;
 use bosun_core::kinds::deployment::revision::{REVISION_ANNOTATION, number};
-use bosun_core::kinds::deployment::{self, RECREATE, spec};
+use bosun_core::kinds::deployment::{self, spec};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Snapshot, Write};
+use bosun_core::volumes::one_writer;
 use bosun_proto::apps_v1::{Deployment, DeploymentStatus, ReplicaSet};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::PodTemplateSpec;
@@ -89,10 +90,9 @@ impl<'a> Rollout<'a> {
         self.number_current();
         conditions::follow_pause(self);
         let spec = spec(self.deployment);
-        let recreates = spec
-            .strategy
-            .as_ref()
-            .is_some_and(|strategy| strategy.r#type == RECREATE);
+        // Once the new pod exists beside the old one, stopping the old one may stop the only pod that works.
+        let has_new_pods = self.current.as_ref().is_some_and(|current| current.replicas() > 0);
+        let recreates = deployment::recreates(self.deployment) || (!has_new_pods && one_writer::is_needed(self.snapshot, self.deployment));
         if spec.paused {
             scaling::scale(self);
             self.remove_old();

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use bosun_core::kinds::deployment::{DeploymentBudget, RECREATE, spec, status};
+use bosun_core::kinds::deployment::{DeploymentBudget, recreates, spec, status};
 use bosun_proto::apps_v1::Deployment;
 
 use super::revision::Revision;
@@ -53,8 +53,7 @@ pub(super) fn scale(rollout: &mut Rollout<'_>) {
 /// Shares the pods in proportion to how many each revision has.
 fn share(mut revisions: Vec<&mut Revision<'_>>, deployment: &Deployment) {
     let spec = spec(deployment);
-    let strategy = spec.strategy.as_ref();
-    if strategy.is_some_and(|strategy| strategy.r#type == RECREATE) {
+    if recreates(deployment) {
         return;
     }
     let wanted = i64::from(spec.replicas.unwrap_or(1));

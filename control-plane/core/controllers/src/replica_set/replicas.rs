@@ -45,8 +45,7 @@ pub fn reconcile<O: ReplicaOwner>(snapshot: &Snapshot, owner: &Arc<O>, now: Time
 fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
     let owner = ownership::controller_key(Kind::Deployment, set.metadata());
     let owner = owner.and_then(|key| snapshot.find_key::<Deployment>(&key));
-    let strategy = owner.and_then(|owner| deployment::spec(owner).strategy.as_ref());
-    let recreates = strategy.is_some_and(|strategy| strategy.r#type == deployment::RECREATE);
+    let recreates = owner.is_some_and(|owner| deployment::recreates(owner));
     pod::is_ending_unconfirmed(pod)
         || pod::is_single_copy(pod)
         || (recreates && claims_of(pod).any(|claim| !claim.is_ephemeral))

@@ -23,6 +23,8 @@ use crate::validation::check::Check;
 
 /// The strategy that ends all old pods before it starts a new one.
 pub const RECREATE: &str = "Recreate";
+/// With the value `true`, the program can share its files with its replacement, so both pods may run at the same time.
+const SHARED_FILES_ANNOTATION: &str = "bosun.dev/shared-files";
 /// How many pods may be missing, and how many surplus, if the author does not say it.
 const DEFAULT_SHARE: &str = "25%";
 /// The default of `progressDeadlineSeconds`.
@@ -63,6 +65,10 @@ impl Rules for Deployment {
     fn validate(&self) -> Vec<FieldError> {
         Check::collect(|check| {
             check.at("metadata", |check| depends_on::check(check, self.metadata()));
+            if let Some(value) = self.metadata().annotations.get(SHARED_FILES_ANNOTATION) {
+                let field = format!("metadata.annotations[{SHARED_FILES_ANNOTATION}]");
+                check.one_of(&field, value, &["true", "false"]);
+            }
             check.at("spec", |check| check_spec(check, spec(self)));
         })
     }
@@ -113,6 +119,19 @@ pub fn spec(deployment: &Deployment) -> &DeploymentSpec {
 /// The status; an empty one when there is none.
 pub fn status(deployment: &Deployment) -> &DeploymentStatus {
     deployment.status.as_ref().unwrap_or(&NO_STATUS)
+}
+
+/// Whether it has the strategy Recreate.
+pub fn recreates(deployment: &Deployment) -> bool {
+    let strategy = spec(deployment).strategy.as_ref();
+    strategy.is_some_and(|strategy| strategy.r#type == RECREATE)
+}
+
+/// Whether it or its template has the annotation `bosun.dev/shared-files`. Many charts can annotate only the template.
+pub fn shares_files(deployment: &Deployment) -> bool {
+    let of_template = spec(deployment).template.iter().flat_map(|template| &template.metadata);
+    let mut values = of_template.chain(&deployment.metadata).filter_map(|metadata| metadata.annotations.get(SHARED_FILES_ANNOTATION));
+    values.any(|value| value == "true")
 }
 
 /// One of its conditions.

@@ -50,6 +50,18 @@ pub fn claims_named_by(pod: &Pod) -> BTreeSet<Key> {
         .collect()
 }
 
+/// The names of the PersistentVolumeClaims that a container mounts for writing. Claims of `ephemeral` volumes belong to one pod, and are
+/// left out.
+pub fn written_claims(spec: &PodSpec) -> impl Iterator<Item = &str> {
+    spec.volumes.iter().filter_map(|volume| {
+        let claim = volume.volume_source.as_ref()?.persistent_volume_claim.as_ref()?;
+        let containers = spec.init_containers.iter().chain(&spec.containers);
+        let mut mounts = containers.flat_map(|container| &container.volume_mounts);
+        let is_written = !claim.read_only && mounts.any(|mount| mount.name == volume.name && !mount.read_only);
+        is_written.then_some(claim.claim_name.as_str())
+    })
+}
+
 /// Whether programs in the pod can use the API without further settings: the pod names a ServiceAccount, and neither of the two
 /// forbids it. A pod with the token's volume keeps its token if the account changes, as in Kubernetes.
 pub fn wants_api_access(spec: &PodSpec, account: Option<&ServiceAccount>) -> bool {

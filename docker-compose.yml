@@ -41,16 +41,16 @@ x-node: &node
   # NET_ADMIN is for the network of pods, SYS_PTRACE for `exec` in pods of other users, and the rest for images and mounts.
   # Host processes inherit these rights, with which they could leave the container: run only what you trust.
   cap_add: [NET_ADMIN, SYS_ADMIN, SYS_NICE, SYS_PTRACE]
-  security_opt: ["apparmor:unconfined"]
+  # Docker's seccomp profile refuses pivot_root, without which a pod could leave the files of its image.
+  security_opt: ["apparmor:unconfined", "seccomp:unconfined"]
   devices: [/dev/net/tun]
   sysctls: {net.ipv4.ip_forward: 1}
   environment:
     BOSUN_REGISTRY_MIRROR: ${BOSUN_REGISTRY_MIRROR:-}
-  # With BOSUN_RUNTIME=builtin, every pod runs from its image. By default, a pod does so only if the node lacks its program.
   command:
     - >-
       export BOSUN_INVITATION="$$(cat /invitation/nodes)";
-      exec bosun agent --runtime ${BOSUN_RUNTIME:-mixed} --node-name "$$(hostname)" --data-dir /var/lib/bosun
+      exec bosun agent --runtime ${BOSUN_RUNTIME:-builtin} --node-name "$$(hostname)" --data-dir /var/lib/bosun
 
 services:
   # At the first start, makes the keys that the servers share, and the invitation for the nodes, which do not get the keys.
@@ -104,7 +104,7 @@ services:
         number=$$(nslookup "$$(hostname -i)" | sed -n 's/.*[-_]node[-_]\([0-9]*\)\..*/\1/p' | head -n 1);
         if [ -n "$$number" ]; then name=node-$$((number + 3)); else name=$$(hostname); fi;
         export BOSUN_INVITATION="$$(cat /invitation/nodes)";
-        exec bosun agent --runtime ${BOSUN_RUNTIME:-mixed} --node-name "$$name" --data-dir "/var/lib/bosun/$$name"
+        exec bosun agent --runtime ${BOSUN_RUNTIME:-builtin} --node-name "$$name" --data-dir "/var/lib/bosun/$$name"
     volumes: ["more-nodes:/var/lib/bosun", "invitation:/invitation:ro"]
 
   # At the first start, invites the client. A server takes programs on its own loopback address for its owner.

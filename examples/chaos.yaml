@@ -1,4 +1,4 @@
-# A server that must never run twice, for `bosun chaos`. As a host process, it needs perl on the machine.
+# A server that must never run twice, for `bosun chaos`. It names no image, so it needs perl on the machine.
 #
 # Watch for: with `--faults kill-both,freeze-agent`, the Service is down until its one pod runs again. A node that has lost contact
 # pauses the pod before its replacement starts. Without the annotation, the outage is shorter, and the verdict names two copies that overlap.
@@ -21,7 +21,6 @@ spec:
     spec:
       containers:
         - name: main
-          image: perl
           # The nodes of a trial may share the machine's ports, but each has its own address.
           env: [{name: IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]
           command:

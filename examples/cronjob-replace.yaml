@@ -17,7 +17,6 @@ spec:
           terminationGracePeriodSeconds: 5
           containers:
             - name: main
-              image: busybox
               command:
                 - sh
                 - -c

@@ -16,7 +16,6 @@ spec:
           restartPolicy: Never
           containers:
             - name: main
-              image: busybox
               command: ["sh", "-c", "echo \"it is $(date)\""]
               resources:
                 requests:

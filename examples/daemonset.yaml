@@ -20,7 +20,6 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: main
-          image: busybox
           env:
             - name: NODE
               valueFrom:

@@ -23,7 +23,6 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: main
-          image: busybox
           env:
             - name: VERSION
               value: "1"

@@ -16,7 +16,6 @@ spec:
       restartPolicy: Never
       containers:
         - name: main
-          image: busybox
           command: [sh, -c, 'echo "this pod has $BOSUN_DEVICES_EXAMPLE_COM_DONGLE"; sleep 1']
           resources:
             limits:

@@ -15,7 +15,6 @@ spec:
       restartPolicy: Never
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "sleep 3; echo \"done on $(uname -n)\""]
           resources:
             requests:

@@ -17,7 +17,6 @@ spec:
       restartPolicy: Never
       containers:
         - name: main
-          image: busybox
           command:
             - sh
             - -c

@@ -15,7 +15,6 @@ spec:
       restartPolicy: Never
       containers:
         - name: main
-          image: busybox
           command:
             - sh
             - -c

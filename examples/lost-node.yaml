@@ -17,7 +17,6 @@ spec:
               preference: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node-1]}]}
       containers:
         - name: main
-          image: busybox
           command: [sh, -c, "trap exit TERM; sleep 3600 & wait"]
 ---
 apiVersion: batch/v1
@@ -36,7 +35,6 @@ spec:
               preference: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node-1]}]}
       containers:
         - name: main
-          image: busybox
           command: [sh, -c, "trap exit TERM; sleep 3600 & wait"]
 ---
 apiVersion: apps/v1
@@ -57,5 +55,4 @@ spec:
               preference: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [node-1]}]}
       containers:
         - name: main
-          image: busybox
           command: [sh, -c, "trap exit TERM; sleep 3600 & wait"]

@@ -16,7 +16,6 @@ spec:
       restartPolicy: OnFailure
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "echo working; sleep 2; echo done"]
           resources:
             requests:
@@ -42,7 +41,6 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "trap 'exit 0' TERM; echo up; while true; do sleep 1; done"]
           resources:
             requests:
@@ -64,7 +62,6 @@ spec:
           restartPolicy: OnFailure
           containers:
             - name: main
-              image: busybox
               command: ["sh", "-c", "echo tick at $(date +%H:%M)"]
               resources:
                 requests:

@@ -59,5 +59,4 @@ spec:
       restartPolicy: Never
       containers:
       - name: main
-        image: busybox
         command: [sh, -c, "echo this goes wrong; exit 3"]

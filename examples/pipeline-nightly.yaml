@@ -29,7 +29,6 @@ spec:
           restartPolicy: Never
           containers:
           - name: main
-            image: busybox
             command:
             - sh
             - -ec
@@ -57,7 +56,6 @@ spec:
           restartPolicy: Never
           containers:
           - name: main
-            image: busybox
             command:
             - sh
             - -ec
@@ -83,7 +81,6 @@ spec:
           restartPolicy: Never
           containers:
           - name: main
-            image: busybox
             command:
             - sh
             - -ec
@@ -111,7 +108,6 @@ spec:
           restartPolicy: Never
           containers:
           - name: main
-            image: busybox
             command:
             - sh
             - -ec

@@ -11,7 +11,6 @@ spec:
       restartPolicy: Never
       containers:
       - name: main
-        image: busybox
         command: [sh, -c, "echo loaded by attempt $BOSUN_ATTEMPT"]
 ---
 apiVersion: batch/v1
@@ -27,7 +26,6 @@ spec:
       restartPolicy: Never
       containers:
       - name: main
-        image: busybox
         command: [sh, -c, "echo not as it should be; exit 1"]
 ---
 apiVersion: batch/v1
@@ -43,5 +41,4 @@ spec:
       restartPolicy: Never
       containers:
       - name: main
-        image: busybox
         command: [echo, "somebody should have a look"]

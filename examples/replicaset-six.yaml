@@ -21,7 +21,6 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "trap 'exit 0' TERM; echo \"serving on $(uname -n)\"; while true; do sleep 1; done"]
           resources:
             requests:

@@ -1,4 +1,4 @@
-# A Job that reaches a Deployment by the name of its Service. As host processes, both need busybox on the machine.
+# A Job that reaches a Deployment by the name of its Service. Both run from the image busybox.
 #
 # Watch for: `bosun run examples/service.yaml` prints the name of the pod that has answered. In a cluster, `bosun describe
 # service web` lists the backends.

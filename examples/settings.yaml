@@ -64,7 +64,6 @@ spec:
       terminationGracePeriodSeconds: 5
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "trap 'exit 0' TERM; echo prices are in $CURRENCY; while true; do sleep 1; done"]
           env:
             - name: CURRENCY

@@ -29,7 +29,6 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: main
-          image: busybox
           command: ["sh", "-c", "echo >>/data/starts; echo start number $(wc -l </data/starts); exec sleep 1000000"]
           volumeMounts:
             - name: data

@@ -16,6 +16,11 @@ pub const IMAGE_ADDRESSES: &str = "bosun.dev/image-addresses";
 /// Part of `status.declaredFeatures` of a `mixed` or `builtin` node whose machine can start no container from an image.
 pub const CANNOT_RUN_IMAGES: &str = "bosun.dev/cannot-run-images";
 
+/// Part of `status.declaredFeatures` of a node that has the runtime `mixed` only because its data directory had it before.
+pub const KEPT_MIXED_RUNTIME: &str = "bosun.dev/kept-mixed-runtime";
+/// Part of `status.declaredFeatures` of a node of `bosun up`, `run` or `chaos`. It takes pods whose NetworkPolicies it cannot enforce.
+pub const TRIAL_NODE: &str = "bosun.dev/trial-node";
+
 /// The `runtimeClassName` of a pod that asks for its images.
 pub const IMAGE_CLASS: &str = "bosun-image";
 /// The `runtimeClassName` of a pod that asks for host processes.
@@ -31,8 +36,10 @@ pub const NO_IMAGE: &str = "NoImage";
 pub const IMAGE_UNAVAILABLE: &str = "ImageUnavailable";
 /// The reason of Events about a pod that names an image and runs as host processes.
 pub const IMAGE_NOT_USED: &str = "ImageNotUsed";
-/// The condition by which a server tells an agent that a pod's namespace has a Pod Security level. It is never stored.
+/// The condition by which a server tells an agent that a pod must not be a host process. It is never stored.
 pub const NEEDS_ISOLATION: &str = "bosun.dev/NeedsIsolation";
+/// The condition by which a server tells an agent why it cannot run a pod as its RuntimeClass asks. It is never stored.
+pub const NO_RUNTIME_HANDLER: &str = "bosun.dev/NoRuntimeHandler";
 
 /// How the message of a waiting container begins while its image is being pulled.
 pub const PULLING: &str = "pulling image";
@@ -63,7 +70,7 @@ pub enum NodeRuntime {
 /// What a pod's spec and namespace say about its images. The first variant that fits counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageNeed {
-    /// Its namespace has a Pod Security level.
+    /// Its namespace has a Pod Security level, or its author lacks full control.
     Isolation,
     /// It has [`IMAGE_CLASS`].
     ImageClass,

@@ -52,6 +52,8 @@ pub struct Config {
     /// The servers shut down together with this agent, so no other node could take its pods over. Pods that may be restarted stay on the
     /// node then, for the next agent.
     pub is_embedded: bool,
+    /// What the node declares in `status.declaredFeatures`, besides what the agent finds out by itself.
+    pub features: Vec<String>,
     /// Keep links in /var/log/pods and /var/log/containers even before a pod mounts them.
     pub always_links_logs: bool,
     /// How pods reach Services.
@@ -101,6 +103,7 @@ impl Config {
             pods_max: PODS_DEFAULT,
             pids_limit: None,
             is_embedded: false,
+            features: Vec::new(),
             always_links_logs: false,
             network: NetworkMode::Off,
             allows_wider_routes: false,

@@ -188,7 +188,7 @@ pub struct RuntimeChoice {
 }
 
 /// Selects the runtime of a data directory: the one it used before, else the first engine that answers, else
-/// `mixed`.
+/// `builtin`.
 pub fn choose_runtime<'a>(host: &'a Host, directory: &'a Path) -> BoxFuture<'a, RuntimeChoice> {
     recorded_or_answering(host, directory).boxed()
 }
@@ -212,7 +212,7 @@ async fn recorded_or_answering(host: &Host, directory: &Path) -> RuntimeChoice {
         }
     }
     RuntimeChoice {
-        kind: RuntimeKind::Mixed,
+        kind: RuntimeKind::Builtin,
         reason: format!("no container engine can be used: {}", problems.join("; ")),
     }
 }
@@ -254,7 +254,7 @@ mod tests {
             ..Host::system()
         };
         let choice = choose_runtime(&host, Path::new("/nonexistent")).await;
-        assert_eq!(choice.kind, RuntimeKind::Mixed);
+        assert_eq!(choice.kind, RuntimeKind::Builtin);
         assert!(choice.reason.contains("disabled_plugins"), "{}", choice.reason);
     }
 

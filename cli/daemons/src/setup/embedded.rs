@@ -59,6 +59,8 @@ pub(crate) struct Settings {
     pub(crate) containers: Lifetime,
     /// What runs them.
     pub(crate) runtime: RuntimeOption,
+    /// What the node declares besides its own features.
+    pub(crate) features: Vec<String>,
     /// Where their images come from.
     pub(crate) images: bosun_runtime::images::Settings,
     /// Selects among the devices of the machine, or defines others.
@@ -105,6 +107,7 @@ impl Embedded {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
             is_embedded: true,
+            features: [settings.features, vec![bosun_proto::pod_runtime::TRIAL_NODE.to_owned()]].concat(),
             kubelet_directory: rustix::process::getuid()
                 .is_root()
                 .then(|| bosun_node_agent::KUBELET_DIRECTORY_DEFAULT.into()),

@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use bosun_host::Host;
+use bosun_proto::pod_runtime::KEPT_MIXED_RUNTIME;
 use bosun_runtime::images::Settings;
 use bosun_runtime::linux::oom_score;
 use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
@@ -11,7 +12,7 @@ use std::path::Path;
 /// The value of `--runtime`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RuntimeOption {
-    /// The runtime that the data directory used before, else an engine that answers, else `mixed`.
+    /// The runtime that the data directory used before, else an engine that answers, else `builtin`.
     Auto,
     /// This runtime.
     Kind(RuntimeKind),
@@ -32,8 +33,13 @@ pub(crate) fn parse(text: &str) -> Result<RuntimeOption, String> {
 pub(crate) fn without_engine(host: &Host, directory: &Path) -> RuntimeKind {
     match recorded_runtime(host, directory) {
         Some(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) => kind,
-        Some(RuntimeKind::Containerd(_) | RuntimeKind::Docker(_)) | None => RuntimeKind::Mixed,
+        Some(RuntimeKind::Containerd(_) | RuntimeKind::Docker(_)) | None => RuntimeKind::Builtin,
     }
+}
+
+/// What a node declares if nobody has named its runtime, and it has got this one.
+pub(crate) fn feature_of_default(kind: &RuntimeKind) -> Option<String> {
+    (*kind == RuntimeKind::Mixed).then(|| KEPT_MIXED_RUNTIME.to_owned())
 }
 
 /// The runtime for a data directory. Says which it is, and notes it there.

@@ -45,10 +45,13 @@ pub struct Args {
     #[arg(long, value_name = "DIRECTORY", default_value = KUBELET_DIRECTORY_DEFAULT)]
     kubelet_dir: PathBuf,
     /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
-    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else builtin. An engine may be followed by
     /// =SOCKET
     #[arg(long, value_name = "RUNTIME", default_value = "auto", value_parser = runtime::parse)]
     runtime: RuntimeOption,
+    /// A feature that `bosun up` or `bosun chaos` declares for this node
+    #[arg(long, value_name = "FEATURE", hide = true)]
+    declare: Vec<String>,
     #[command(flatten)]
     registries: RegistryOptions,
     /// The node's address as others see it [default: that from which the agent reaches the servers]
@@ -162,7 +165,10 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let images = args
         .registries
         .settings(&context.environment, &*context.host.disk, &data_directory)?;
+    let is_default = args.runtime == RuntimeOption::Auto;
     let kind = runtime::resolve(&context.host, &data_directory, args.runtime).await?;
+    config.features = args.declare;
+    config.features.extend(runtime::feature_of_default(&kind).filter(|_| is_default));
     let runtime = runtime::supervised(&context.host, &data_directory, &kind, Lifetime::TheirOwn, images);
     let stop = Stop::listen();
     let agent = bosun_node_agent::run_supervised(config, host, runtime.with_watchdog(args.watchdog));

@@ -81,7 +81,7 @@ pub struct Args {
     html: Option<PathBuf>,
     /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise), or
     /// process (no images)
-    #[arg(long, value_name = "RUNTIME", default_value = "mixed", hide_possible_values = true, value_parser = runtime_parser())]
+    #[arg(long, value_name = "RUNTIME", default_value = "builtin", hide_possible_values = true, value_parser = runtime_parser())]
     runtime: RuntimeKind,
     /// Remove the cluster in this folder when standard input ends; a trial starts this by itself
     #[arg(long, value_name = "FOLDER", hide = true)]

@@ -56,8 +56,8 @@ pub struct Args {
     #[arg(short = 'R', long)]
     recursive: bool,
     /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
-    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
-    /// =SOCKET [default: mixed; with --image, builtin]
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else builtin. An engine may be followed by
+    /// =SOCKET [default: builtin]
     #[arg(long, value_name = "RUNTIME", value_parser = runtime::parse)]
     runtime: Option<RuntimeOption>,
     #[command(flatten)]
@@ -117,10 +117,6 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
     context.global.namespace = None;
     if args.command.pod.image.is_none() {
         args.command.pod.workdir.get_or_insert_with(|| ".".into());
-    } else {
-        // A host process would ignore the image, and work on the user's own files.
-        args.runtime
-            .get_or_insert(RuntimeOption::Kind(RuntimeKind::Builtin));
     }
     in_new(&context, &args, Work::Command).await
 }
@@ -217,7 +213,8 @@ async fn in_directory(
         runtime: args
             .runtime
             .clone()
-            .unwrap_or(RuntimeOption::Kind(RuntimeKind::Mixed)),
+            .unwrap_or(RuntimeOption::Kind(RuntimeKind::Builtin)),
+        features: Vec::new(),
         images: registries.settings(&context.environment, &*context.host.disk, directory)?,
     };
     let mut cluster = tokio::select! {

@@ -48,8 +48,8 @@ pub struct Args {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=99), conflicts_with_all = ONLY_EMBEDDED)]
     nodes: Option<u8>,
     /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
-    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
-    /// =SOCKET [default: mixed, unless the data directory has used builtin or process]
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else builtin. An engine may be followed by
+    /// =SOCKET [default: builtin, unless the data directory has used mixed or process]
     #[arg(long, value_name = "RUNTIME", value_parser = runtime::parse)]
     runtime: Option<RuntimeOption>,
     #[command(flatten)]
@@ -94,10 +94,8 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     (layout.servers, layout.nodes, layout.listen) =
         (args.servers.unwrap_or(1), args.nodes.unwrap_or(1), args.listen);
     let first_node = layout.directory.join("node-1/data");
-    let RuntimeOption::Kind(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) = args
-        .runtime
-        .unwrap_or_else(|| default_runtime(context, &first_node))
-    else {
+    let (runtime, features) = choose_runtime(context, args.runtime, &first_node);
+    let RuntimeOption::Kind(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) = runtime else {
         let message = "--runtime: a cluster of --servers or --nodes cannot use an engine; choose builtin, mixed or process";
         return Err(UsageError::new(message).into());
     };
@@ -106,6 +104,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let images = registries.settings(&context.environment, &*context.host.disk, &layout.directory)?;
     registries.image_dir = Some(images.directory);
     local_nodes::configure(&mut layout, &kind, &registries, &context.environment);
+    layout.agent_options.extend(features.iter().map(|feature| format!("--declare={feature}")));
     layout.server_options = args.webhooks.words();
     let limit = args.limit.shutdown_timeout;
     layout
@@ -139,6 +138,7 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
     let agent_directory = data_directory.join(embedded::AGENT_DIRECTORY);
     let registries = args.registries.for_cluster_at(args.listen);
+    let (runtime, features) = choose_runtime(context, args.runtime, &agent_directory);
     let settings = Settings {
         data_directory: data_directory.clone(),
         listen: args.listen,
@@ -150,9 +150,8 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
         traces: traces::settings(&context.environment, &*context.host.disk),
         on_full_disk: OnFullDisk::Wait,
         containers: Lifetime::TheirOwn,
-        runtime: args
-            .runtime
-            .unwrap_or_else(|| default_runtime(context, &agent_directory)),
+        runtime,
+        features,
         images: registries.settings(&context.environment, &*context.host.disk, &agent_directory)?,
         resources: args.resource,
     };
@@ -204,14 +203,19 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
     }
 }
 
-fn default_runtime(context: &CommandContext, agent_directory: &Path) -> RuntimeOption {
-    let kind = runtime::without_engine(&context.host, agent_directory);
-    if kind == RuntimeKind::Process {
-        context
-            .terminal
-            .note("This cluster ignores images, as it did before; --runtime mixed or builtin runs them.");
+/// The runtime, and what the nodes declare because of that choice.
+fn choose_runtime(context: &CommandContext, asked: Option<RuntimeOption>, agent_directory: &Path) -> (RuntimeOption, Vec<String>) {
+    if let Some(asked) = asked {
+        return (asked, Vec::new());
     }
-    RuntimeOption::Kind(kind)
+    let kind = runtime::without_engine(&context.host, agent_directory);
+    if kind != RuntimeKind::Builtin {
+        context.terminal.note(&format!(
+            "This cluster keeps the runtime {kind}, which runs pods on the host although they name an image; --runtime builtin runs the images."
+        ));
+    }
+    let features = Vec::from_iter(runtime::feature_of_default(&kind));
+    (RuntimeOption::Kind(kind), features)
 }
 
 #[cfg(test)]

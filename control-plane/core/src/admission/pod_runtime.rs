@@ -8,7 +8,7 @@ use super::{NODES_MAX, pod_security};
 use crate::kinds::{self, node};
 use crate::state::Snapshot;
 
-/// The warnings about a pod, or an object with a pod template. Without nodes, they are those for the default runtime, `mixed`.
+/// The warnings about a pod, or an object with a pod template. Without nodes, they are those for the default runtime, `builtin`.
 pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     let Some((spec, path)) = kinds::pod_spec_and_path(object) else {
         return Vec::new();
@@ -21,7 +21,7 @@ pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
         .all::<Node>(None)
         .next()
         .is_none()
-        .then_some(NodeRuntime::Mixed);
+        .then_some(NodeRuntime::Builtin);
     let runtimes = || {
         snapshot
             .all::<Node>(None)

@@ -18,6 +18,14 @@ pub(super) fn of_node(snapshot: &Snapshot, found: &Node) -> Option<Problem> {
     problem::of_node(found)
         .or_else(|| blocked_tunnel(snapshot, found))
         .or_else(|| outdated_supervisor(found))
+        .or_else(|| kept_mixed_runtime(found))
+}
+
+fn kept_mixed_runtime(found: &Node) -> Option<Problem> {
+    let message = "it has kept the runtime mixed, which may run a pod on the host although the pod names an image: start it with --runtime \
+                   builtin, or with --runtime mixed if you want that";
+    let since = found.metadata().creation_timestamp;
+    node::has_kept_mixed(found).then(|| Problem::new(Severity::Stuck, "MixedRuntime", message, since))
 }
 
 fn blocked_tunnel(snapshot: &Snapshot, found: &Node) -> Option<Problem> {

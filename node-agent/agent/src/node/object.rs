@@ -273,6 +273,7 @@ fn features(config: &Config, runtime: &Recovery, isolates_pods: bool) -> Vec<Str
     .chain(isolates_pods.then_some(isolation))
     .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
     .map(str::to_owned)
+    .chain(config.features.clone())
     .collect()
 }
 

@@ -174,9 +174,9 @@ pub async fn the_node_says_that_it_isolates_pods_that_have_a_network(rig: &mut R
     assert!(!rig.runtime().pod_isolation(None).await.is_isolated);
 }
 
-pub async fn without_a_device_filter_the_node_isolates_no_pods(rig: &mut Rig) {
+pub async fn without_a_device_filter_pods_cannot_create_device_files(rig: &mut Rig) {
     let bridge = Some(bosun_runtime::PodBridge::PRIVATE);
-    assert!(!rig.runtime().pod_isolation(bridge).await.is_isolated);
+    assert!(rig.runtime().pod_isolation(bridge).await.is_isolated);
     assert_eq!(
         rig.run(&rig.shell("p", "mknod /dev/other c 1 11"))
             .await

@@ -120,6 +120,11 @@ impl Cgroups {
         missing.map(|(name, _)| name.to_owned()).collect()
     }
 
+    /// Whether a group can have a device filter.
+    pub(crate) fn filters_devices(&self) -> bool {
+        self.devices.is_some()
+    }
+
     /// Whether no limit can be enforced.
     pub(crate) fn is_empty(&self) -> bool {
         self.cpu.is_none() && self.memory.is_none() && self.processes.is_none()

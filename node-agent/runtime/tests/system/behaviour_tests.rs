@@ -122,7 +122,7 @@ mod builtin_without_cgroups {
 
     pause_checks!(Rig::builtin("process_without_cgroups", SUBPROGRAMS));
     checks!(Rig::builtin("process_without_cgroups", SUBPROGRAMS);
-        image_tests::without_a_device_filter_the_node_isolates_no_pods,
+        image_tests::without_a_device_filter_pods_cannot_create_device_files,
     );
 }
 

@@ -19,8 +19,8 @@ use bosun_proto::node_loss::{
     CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION,
 };
 use bosun_proto::pod_runtime::{
-    BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, MIXED_RUNTIME,
-    NodeRuntime,
+    BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, KEPT_MIXED_RUNTIME, MIXED_RUNTIME,
+    NodeRuntime, TRIAL_NODE,
 };
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
@@ -265,6 +265,16 @@ pub fn runtime(node: &Node) -> NodeRuntime {
     } else {
         NodeRuntime::Process
     }
+}
+
+/// Whether the node has the runtime `mixed`, although nobody has asked for it.
+pub(crate) fn has_kept_mixed(node: &Node) -> bool {
+    declares(node, KEPT_MIXED_RUNTIME)
+}
+
+/// Whether the node belongs to a cluster of `bosun up`, `run` or `chaos`.
+pub(crate) fn is_for_trials(node: &Node) -> bool {
+    declares(node, TRIAL_NODE)
 }
 
 /// Whether the node runs images without an engine.

@@ -56,14 +56,11 @@ pub(in crate::process) fn start_container(
     let confined = confine(shared, recovered, spec, &container, group);
     let mut plan = new_plan(spec, container, group);
     if let Err(problem) = confined {
-        if images
-            .support
-            .get()
-            .is_some_and(|support| support.missing_isolation.is_none())
-        {
+        let isolates = images.support.get().is_some_and(|support| support.missing_isolation.is_none());
+        if isolates && recovered.cgroups.filters_devices() {
             return Err(problem.into());
         }
-        // This node takes no pods that need isolation. Still, the container shall not create a file for the node's disk.
+        // Without a filter, the container must not get a device file for the node's disk. Images are unpacked without device files.
         plan.process.capabilities &= !CapabilitySet::MKNOD.bits();
     }
     let (launch, pid_namespace) = spawn_for_container(shared, recovered, spec)?;
@@ -166,7 +163,7 @@ pub(super) fn trial(shared: &Shared, recovered: &Recovered) -> Result<Option<Str
     Ok(if ready?.is_in_chroot {
         Some("this machine refuses pivot_root".to_owned())
     } else if plan.ids == IdMapping::Same {
-        confined.err()
+        confined.err().filter(|_| recovered.cgroups.filters_devices())
     } else {
         Some("the agent does not run as root with CAP_SYS_ADMIN".to_owned())
     })

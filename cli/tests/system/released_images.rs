@@ -20,6 +20,11 @@ fn the_image_that_1460f9f1_has_loaded_runs_from_its_store() {
     check("1460f9f1");
 }
 
+#[test]
+fn the_image_that_2ffef0c4_has_loaded_runs_from_its_store() {
+    check("2ffef0c4");
+}
+
 fn check(release: &str) {
     needs::root();
     let cluster = open(release);

@@ -1,4 +1,4 @@
-# The application of docs/guides/deploy-from-ci.md: two replicas of a small server, and their Service. As host processes, they
+# The application of docs/guides/deploy-from-ci.md: two replicas of a small server, and their Service. They name no image, so they
 # need perl on the machine, and three nodes, so that a rollout finds a free port.
 #
 # Watch for: under `bosun chaos`, one replica answers while the other is replaced. A version that never gets ready replaces no pod.
@@ -23,7 +23,6 @@ spec:
     spec:
       containers:
         - name: main
-          image: perl
           ports: [{containerPort: 8083}]
           readinessProbe: {tcpSocket: {port: 8083}, periodSeconds: 1}
           # The nodes of a local cluster may share the machine's ports, but each has its own address.

@@ -106,6 +106,20 @@ impl ImageNeed {
         }
     }
 
+    /// The need of a pod or, once its agent has decided, the need that stands for what the pod has got.
+    pub fn of_pod(pod: &Pod) -> Self {
+        match from_image(pod) {
+            Some(true) => Self::ImageClass,
+            Some(false) => Self::HostClass,
+            None => pod.spec.as_deref().map_or(Self::NoImage, Self::of_spec),
+        }
+    }
+
+    /// Whether the pod asks for host processes, or can only run so.
+    pub fn is_for_host(self) -> bool {
+        matches!(self, Self::HostClass | Self::NoImage)
+    }
+
     /// Whether the pod must never run as host processes.
     pub fn forbids_host(self) -> bool {
         matches!(self, Self::Isolation | Self::ImageClass)
@@ -116,7 +130,7 @@ impl ImageNeed {
         match runtime {
             NodeRuntime::Process => !self.forbids_host(),
             NodeRuntime::Mixed | NodeRuntime::Builtin => true,
-            NodeRuntime::Engine => !matches!(self, Self::HostClass | Self::NoImage),
+            NodeRuntime::Engine => !self.is_for_host(),
         }
     }
 

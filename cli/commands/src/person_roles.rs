@@ -3,20 +3,20 @@
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use anyhow::{Context as _, Result};
-use bosun_client::endpoint::is_loopback;
 use bosun_client::{ApiError, Client, Query, ServerSideApply};
 use bosun_core::access::rbac::{self, AccessRequest};
-use bosun_core::kinds::{controller_reference, node, pod_security};
+use bosun_core::kinds::controller_reference;
+use bosun_core::kinds::pod_security::ENFORCE_LABEL;
 use bosun_proto::access_v1::User;
-use bosun_proto::core_v1::{Namespace, Node, ServiceAccount};
-use bosun_proto::meta_v1::OwnerReference;
+use bosun_proto::core_v1::{Namespace, ServiceAccount};
+use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::rbac_v1::{ClusterRole, ClusterRoleBinding, RoleBinding, RoleRef, Subject};
 use bosun_proto::{Key, Kind, Resource as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The role of people for whom nobody has named another one.
-const DEFAULT_ROLE: &str = "view";
+/// The role that is meant for the whole cluster.
+const FULL_CONTROL: &str = "cluster-admin";
 /// The roles that every cluster has, and what they allow.
 const USUAL_ROLES: [(&str, &str); 4] = [
     ("view", "look at everything except Secrets and roles"),
@@ -28,6 +28,39 @@ const USUAL_ROLES: [(&str, &str); 4] = [
 const GROUP: &str = "rbac.authorization.k8s.io";
 /// Who sets the fields of the bindings.
 const MANAGER: &str = "bosun-invite";
+
+/// Which role a person gets, and where.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct RoleOptions {
+    /// What they may do: view, edit, admin, cluster-admin, or another ClusterRole. Except for cluster-admin, it needs -n or -A [default:
+    /// the roles that they have]
+    #[arg(long, value_name = "ROLE")]
+    role: Option<String>,
+    /// Give the role in all namespaces
+    #[arg(short = 'A', long, requires = "role")]
+    all_namespaces: bool,
+}
+
+impl RoleOptions {
+    /// The namespace is empty for all namespaces. Fails unless the options name both or neither.
+    fn role_and_namespace<'a>(
+        &'a self,
+        namespace: Option<&'a str>,
+    ) -> Result<Option<(&'a str, &'a str)>, UsageError> {
+        match (self.role.as_deref(), namespace) {
+            (None, None) => Ok(None),
+            (None, Some(_)) => Err(UsageError::new("-n needs a role; add --role view, edit or admin")),
+            (Some(_), Some(_)) if self.all_namespaces => {
+                Err(UsageError::new("-n and -A do not go together; give one of them"))
+            }
+            (Some(role), Some(namespace)) => Ok(Some((role, namespace))),
+            (Some(role), None) if self.all_namespaces || role == FULL_CONTROL => Ok(Some((role, ""))),
+            (Some(role), None) => Err(UsageError::new(format!(
+                "--role {role} needs a place; add -n NAMESPACE, or -A for all namespaces"
+            ))),
+        }
+    }
+}
 
 /// A role that somebody has.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,14 +98,12 @@ pub(crate) async fn wanted(
     context: &CommandContext,
     client: &Client,
     person: &str,
-    role: Option<&str>,
+    asked: &RoleOptions,
 ) -> Result<Option<HeldRole>> {
-    let namespace = context.global.namespace.as_deref();
-    if role.or(namespace).is_none() {
-        return Ok(None);
+    match asked.role_and_namespace(context.global.namespace.as_deref())? {
+        Some((role, namespace)) => checked(context, client, person, role, namespace).await.map(Some),
+        None => Ok(None),
     }
-    let (role, namespace) = (role.unwrap_or(DEFAULT_ROLE), namespace.unwrap_or_default());
-    checked(context, client, person, role, namespace).await.map(Some)
 }
 
 /// This role in this namespace or, with an empty one, in all, after a check that both exist.
@@ -87,10 +118,9 @@ pub(crate) async fn checked(
         name: role.to_owned(),
         namespace: namespace.to_owned(),
     };
-    let namespace = match namespace {
-        "" => None,
-        name => Some(client.get_as::<Namespace>("", name).await?),
-    };
+    if !namespace.is_empty() {
+        client.get_as::<Namespace>("", namespace).await?;
+    }
     let usual = USUAL_ROLES.map(|(name, _)| name);
     let rules = match client.get_as::<ClusterRole>("", &wanted.name).await {
         Ok(role) => role.rules.clone(),
@@ -103,46 +133,48 @@ pub(crate) async fn checked(
         }
         Err(error) => return Err(error.into()),
     };
-    let is_isolated = namespace.is_some_and(|namespace| pod_security::needs_isolation(&namespace));
     let create_pods = AccessRequest::on_kind("create", Kind::Pod, "", "");
-    if wanted.name != "cluster-admin" && !is_isolated && rbac::allows(&rules, &create_pods) {
-        warn_of_processes(context, client, person).await?;
+    if wanted.name != FULL_CONTROL && rbac::allows(&rules, &create_pods) {
+        warn_of_privileged_namespace(context, client, person, &wanted.namespace).await?;
     }
     Ok(wanted)
 }
 
-/// Warns if pods run without an engine on the machine of a server. Somebody who may run pods there can read the files of
-/// the server, and with its keys control the cluster.
-async fn warn_of_processes(context: &CommandContext, client: &Client, person: &str) -> Result<()> {
-    let servers = client.servers().await?.servers;
-    let is_beside_server = |node: &Node| {
-        let addresses = &node::status(node).addresses;
-        servers.iter().any(|server| {
-            let host = server.address.rsplit_once(':').map_or("", |(host, _)| host);
-            let host = host.trim_start_matches('[').trim_end_matches(']');
-            is_loopback(&server.address) || addresses.iter().any(|address| address.address == host)
-        })
+/// Warns if a role holds in a namespace whose pods may do everything.
+async fn warn_of_privileged_namespace(
+    context: &CommandContext,
+    client: &Client,
+    person: &str,
+    scope: &str,
+) -> Result<()> {
+    let namespaces = client
+        .list_as::<Namespace>(Query::new(Kind::Namespace, ""))
+        .await?;
+    let is_open = |metadata: &&ObjectMeta| {
+        (scope.is_empty() || metadata.name == scope)
+            && metadata
+                .labels
+                .get(ENFORCE_LABEL)
+                .is_some_and(|level| level == "privileged")
     };
-    let nodes = client.list_as::<Node>(Query::new(Kind::Node, "")).await?;
-    let mut nodes = nodes.iter().filter(|node| node::runs_processes(node));
-    if let Some(node) = nodes.find(|node| is_beside_server(node)) {
+    if let Some(open) = namespaces
+        .iter()
+        .map(|namespace| namespace.metadata())
+        .find(is_open)
+    {
         context.terminal.warning(&format!(
-            "{person} can take over the cluster: node {} shares its machine with a server, and its pods can read that server's files. To prevent \
-             that, label each namespace with pod-security.kubernetes.io/enforce=baseline, or keep nodes and servers on different machines",
-            node.metadata().name
+            "{person} can take over the nodes, because the namespace {0} is labelled privileged. To prevent that, run `bosun label namespace \
+             {0} {ENFORCE_LABEL}-`",
+            open.name
         ));
     }
     Ok(())
 }
 
-/// Gives a person the role that is wanted or, if they have none yet, the default one. Returns what they may do then.
+/// Gives a person the role that is wanted. Returns what they may do then.
 pub(crate) async fn give(client: &Client, user: &User, wanted: Option<HeldRole>) -> Result<String> {
     let mut held = held_roles(client, user).await.context("cannot read the roles")?;
-    let missing = || HeldRole {
-        name: DEFAULT_ROLE.to_owned(),
-        namespace: String::new(),
-    };
-    if let Some(wanted) = wanted.or_else(|| held.is_empty().then(missing)) {
+    if let Some(wanted) = wanted {
         let name = &user.metadata().name;
         let subject = json!({"apiGroup": GROUP, "kind": "User", "name": name});
         bind(
@@ -154,6 +186,9 @@ pub(crate) async fn give(client: &Client, user: &User, wanted: Option<HeldRole>)
         )
         .await?;
         held.insert(wanted);
+    }
+    if held.is_empty() {
+        return Ok("only log in; give them a role with --role ROLE -n NAMESPACE".to_owned());
     }
     let allowed: Vec<String> = held.iter().map(HeldRole::describe).collect();
     Ok(allowed.join("; "))
@@ -237,6 +272,29 @@ async fn bind(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_role_is_given_only_if_the_options_say_which_and_where() {
+        for (role, namespace, all_namespaces, expected) in [
+            (None, None, false, Some(None)),
+            (None, Some("a"), false, None),
+            (Some("view"), None, false, None),
+            (Some("view"), Some("a"), true, None),
+            (Some("view"), Some("a"), false, Some(Some(("view", "a")))),
+            (Some("view"), None, true, Some(Some(("view", "")))),
+            (Some(FULL_CONTROL), None, false, Some(Some((FULL_CONTROL, "")))),
+        ] {
+            let options = RoleOptions {
+                role: role.map(str::to_owned),
+                all_namespaces,
+            };
+            assert_eq!(
+                options.role_and_namespace(namespace).ok(),
+                expected,
+                "{options:?} {namespace:?}"
+            );
+        }
+    }
 
     #[test]
     fn what_a_role_allows_is_said_in_words() {

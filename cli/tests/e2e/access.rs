@@ -54,7 +54,7 @@ fn a_login_says_when_commands_do_not_use_it() {
 #[test]
 fn a_deletion_goes_on_after_a_refusal() {
     let cluster = Cluster::of_server_alone();
-    let invitation = cluster.ok("invite user alice --role edit --quiet");
+    let invitation = cluster.ok("invite user alice --role edit -A --quiet");
     cluster.ok(&format!("login --context alice {invitation}"));
     cluster.ok("create namespace kept");
     cluster.apply(pod("p", WAIT));
@@ -65,12 +65,45 @@ fn a_deletion_goes_on_after_a_refusal() {
 }
 
 #[test]
+fn a_role_in_one_namespace_does_not_reach_the_host() {
+    let cluster = Cluster::up();
+    let invitation = cluster.ok("invite user alice --quiet");
+    cluster.ok(&format!("login --context alice {invitation}"));
+    cluster
+        .bosun("get pods --context alice")
+        .refused(&["cannot list"]);
+    cluster.ok("invite user alice --role edit -n default");
+    let mut of_owner = pod("p", WAIT);
+    of_owner["spec"]["containers"][0]["envFrom"] =
+        serde_json::json!([{"configMapRef": {"name": "settings", "optional": true}}]);
+    cluster.apply(of_owner);
+    cluster.wait("pod/p", "condition=Ready");
+    cluster.ok("create cronjob nightly --schedule @yearly -- id");
+    let label = "pod-security.kubernetes.io/enforce=privileged";
+    let requests = [
+        "run -- id",
+        "exec p -- id",
+        "create configmap settings --from-literal a=b",
+        "trigger cronjob/nightly",
+    ];
+    for request in requests.into_iter().chain(["attach p", "port-forward p :80"]) {
+        cluster
+            .bosun(&format!("--context alice {request}"))
+            .refused(&[label]);
+    }
+    cluster.ok(&format!("label namespace default {label}"));
+    for request in requests {
+        cluster.ok(&format!("--context alice {request}"));
+    }
+}
+
+#[test]
 fn a_person_logs_in_and_out() {
     let cluster = Cluster::of_server_alone();
     cluster
-        .bosun("invite user alice --role captain")
+        .bosun("invite user alice --role captain -A")
         .refused(&["captain", "view, edit"]);
-    let invitation = cluster.ok("invite user alice --quiet");
+    let invitation = cluster.ok("invite user alice --role view -A --quiet");
     let node = cluster.ok("invite node --quiet");
     let place = &cluster.place;
     place
@@ -104,9 +137,10 @@ fn a_person_logs_in_and_out() {
         .bosun("get secrets --context there")
         .refused(&["User \"alice\" cannot list resource \"secrets\""]);
     cluster.apply(pod("p", WAIT));
+    cluster.ok("label namespace default pod-security.kubernetes.io/enforce=privileged");
     let denial = ["pods/portforward", "the role edit there"];
     place.bosun("port-forward p :80 --context there").refused(&denial);
-    cluster.ok("invite user alice --role edit");
+    cluster.ok("invite user alice --role edit -A");
     let mut forward = place.start("port-forward p :80 --context there");
     let told = forward.until("leads to port");
     cluster.ok("delete clusterrolebinding alice:edit");

@@ -19,7 +19,7 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     let server = format!("server --data-dir {data} {TIMES}");
     cluster.start_as(&format!("{server} --listen 127.0.0.1:0"), "listening on ");
     let address = cluster.address().to_owned();
-    let alice = cluster.ok("invite user alice --quiet");
+    let alice = cluster.ok("invite user alice --role view -A --quiet");
     let login = cluster.place.start_with("login --context there", None, &alice);
     login.end().succeeded();
     let invitation = cluster.ok("invite node --quiet");

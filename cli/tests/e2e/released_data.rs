@@ -68,7 +68,9 @@ fn assert_contains(opened: &Value, stored: &Value, path: &str) {
 
 #[test]
 fn the_data_directories_of_all_releases_open() {
-    for release in ["6b23446", "5a823d95", "d392794e", "18576c7f", "1460f9f1"] {
+    for release in [
+        "6b23446", "5a823d95", "d392794e", "18576c7f", "1460f9f1", "2ffef0c4",
+    ] {
         let cluster = open(release);
         assert_has_objects_of(&cluster, release);
         let output = cluster.ok("logs job/broken -n shop");
@@ -104,6 +106,53 @@ fn the_runs_that_18576c7f_has_recorded_stay_readable() {
 #[test]
 fn the_runs_that_1460f9f1_has_recorded_stay_readable() {
     assert_has_runs("1460f9f1", 1_799_067_789..=1_799_067_809);
+}
+
+#[test]
+fn the_runs_that_2ffef0c4_has_recorded_stay_readable() {
+    assert_has_runs("2ffef0c4", 1_799_430_475..=1_799_430_490);
+}
+
+#[test]
+fn the_due_times_and_parameters_that_2ffef0c4_has_recorded_stay_readable() {
+    let cluster = open("2ffef0c4");
+    for (file, command) in [
+        ("due-times", "cronjob/slow --due-times"),
+        ("parameters", "cronjob/invoices"),
+    ] {
+        let stored =
+            std::fs::read_to_string(format!("{RELEASED}/2ffef0c4/{file}.json")).expect("the history");
+        let stored: Value = serde_json::from_str(&stored).expect("a list");
+        let opened: Value =
+            serde_json::from_str(&cluster.ok(&format!("history {command} --limit 0 -o json")))
+                .expect("a list");
+        // A stretch of due times without a Job may have grown since.
+        for record in stored["items"].as_array().expect("its items") {
+            let is_same = |found: &Value| {
+                ["dueTime", "result", "parameters", "usage"]
+                    .iter()
+                    .all(|field| found[field] == record[field])
+            };
+            assert!(
+                opened["items"].as_array().expect("its items").iter().any(is_same),
+                "{record}"
+            );
+        }
+    }
+}
+
+/// Both namespaces have host processes. `works` has no pods.
+#[test]
+fn the_namespaces_of_2ffef0c4_are_labelled_for_their_pods() {
+    for cluster in [open("2ffef0c4"), assert_backup_is_restored("2ffef0c4")] {
+        cluster.wait_field(
+            "namespace/kube-system",
+            r".metadata.annotations.bosun\.dev/migration",
+            "1",
+        );
+        let labelled = cluster.ok("get namespaces -l pod-security.kubernetes.io/enforce=privileged -o name");
+        assert_eq!(labelled, "namespace/default\nnamespace/shop\n");
+    }
 }
 
 fn assert_backup_is_restored(release: &str) -> Cluster {

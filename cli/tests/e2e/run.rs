@@ -52,7 +52,10 @@ fn a_failed_host_process_says_why_it_had_no_image() {
         manifest["spec"]["template"]["spec"]["containers"] =
             json!([{"name": "main", "image": "app", "command": [program]}]);
         let said = place
-            .bosun(&format!("run {}", place.file("job.json", manifest.to_string())))
+            .bosun(&format!(
+                "run --runtime mixed {}",
+                place.file("job.json", manifest.to_string())
+            ))
             .failed();
         assert!(parts.iter().all(|part| said.contains(part)), "{said}");
     }
@@ -61,7 +64,8 @@ fn a_failed_host_process_says_why_it_had_no_image() {
 #[test]
 fn an_unused_image_gives_one_line_and_one_event_for_all_pods() {
     let place = TestDirectory::new();
-    let cluster = Cluster::up();
+    let mut cluster = Cluster::not_started();
+    cluster.start_with("--runtime mixed");
     for (name, field, class, expected) in [
         ("command", "command", None, &["Normal 1"][..]),
         ("offline", "args", None, &["Warning 1"]),
@@ -97,14 +101,40 @@ fn an_unused_image_gives_one_line_and_one_event_for_all_pods() {
 }
 
 #[test]
-fn up_is_mixed_unless_its_directory_has_used_processes() {
+fn a_pod_that_names_an_image_does_not_run_on_the_host() {
+    let place = TestDirectory::new();
+    let file = place.file("kept", "");
+    let mut manifest = job("j", &format!("rm '{file}'"));
+    manifest["spec"]["activeDeadlineSeconds"] = json!(2);
+    manifest["spec"]["template"]["spec"]["containers"][0]["image"] = json!("app");
+    place
+        .bosun(&format!("run {}", place.file("job.json", manifest.to_string())))
+        .failed();
+    assert!(place.path("kept").exists());
+}
+
+#[test]
+fn up_runs_images_unless_its_directory_has_used_another_runtime_which_status_then_names() {
     let mut cluster = Cluster::not_started();
-    for (options, is_mixed) in [("", true), ("--runtime process", false), ("", false)] {
+    for (options, expected) in [
+        ("", "builtin"),
+        ("--runtime mixed", "mixed"),
+        ("", "mixed kept-mixed"),
+        ("--runtime process", ""),
+        ("", ""),
+    ] {
         cluster.start_with(options);
         // The Node may still be that of the run before.
         crate::program::spin("the runtime", || {
-            cluster.ok("get nodes -o json").contains("mixed-runtime") == is_mixed
+            let node = cluster.ok("get nodes -o json");
+            let mut declared = vec!["builtin", "mixed", "kept-mixed"];
+            declared.retain(|name| node.contains(&format!("bosun.dev/{name}-runtime")));
+            declared.join(" ") == expected
         });
+        assert_eq!(
+            cluster.bosun("status").stdout.contains("MixedRuntime"),
+            expected.contains("kept")
+        );
         cluster.stop();
     }
 }

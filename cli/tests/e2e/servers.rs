@@ -296,7 +296,7 @@ fn each_server_leads_to_the_pods_of_an_agent() {
 fn a_login_outlives_the_server_that_it_began_with() {
     let mut servers = Servers::form_as("", true);
     let first = &servers.cluster.addresses[0];
-    let invite = format!("invite user alice --quiet --address {first}");
+    let invite = format!("invite user alice --role view -A --quiet --address {first}");
     let invitation = servers.bosun(&invite).succeeded();
     servers.place.bosun(&format!("login {invitation}")).succeeded();
     let second = servers.cluster.addresses[1].clone();

@@ -19,7 +19,7 @@ pub(crate) fn pod_spec(script: &str) -> Value {
     json!({
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": 5,
-        "containers": [{"name": "main", "image": "busybox", "command": ["sh", "-c", script]}],
+        "containers": [{"name": "main", "command": ["sh", "-c", script]}],
     })
 }
 

@@ -24,7 +24,7 @@ const FIRST_MEASUREMENT: Duration = Duration::from_secs(15);
 pub(crate) enum Feature {
     /// Jobs with each policy for a lost node.
     Jobs,
-    /// A ReplicaSet, a Deployment and two StatefulSets, which are scaled and updated.
+    /// A ReplicaSet, two Deployments and two StatefulSets, which are scaled and updated.
     Rollouts,
     CronJobs,
     /// A pipeline of three steps on a schedule.

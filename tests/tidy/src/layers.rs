@@ -38,7 +38,7 @@ const CORE: Layers = &[
     &["state"],
     &["daily_backups", "maintenance_window", "rehearsal"],
     &["job_dependencies", "plan", "refusal", "volumes"],
-    &["metrics", "scale"],
+    &["isolation_gaps", "metrics", "scale"],
     &[
         "disruption_budgets",
         "managed_fields",
@@ -49,7 +49,7 @@ const CORE: Layers = &[
     &["access", "event", "network"],
     &["load_balancers"],
     &["admission", "job_records", "problems"],
-    &["token_secrets", "traces"],
+    &["migration", "token_secrets", "traces"],
 ];
 
 const SCHEDULER: Layers = &[

@@ -6,7 +6,7 @@ use crate::command_context::CommandContext;
 use crate::duration;
 use crate::failure::UsageError;
 use crate::output::terminal::print_line;
-use crate::person_roles;
+use crate::person_roles::{self, RoleOptions};
 use anyhow::{Context as _, Result};
 use bosun_client::Client;
 use bosun_client::endpoint::{is_loopback, parse_addresses};
@@ -85,10 +85,8 @@ enum Invited {
         /// The name of the person
         #[arg(value_name = "NAME")]
         name: String,
-        /// What they may do: view, edit, admin, cluster-admin, or another ClusterRole. It holds in the namespace that -n names or, without
-        /// one, in all [default: view, for somebody without a role]
-        #[arg(long, value_name = "ROLE")]
-        role: Option<String>,
+        #[command(flatten)]
+        role: RoleOptions,
     },
 }
 
@@ -187,7 +185,7 @@ async fn invite(
             }
         }
         Invited::User { name, role } => {
-            let role = person_roles::wanted(context, &client, name, role.as_deref()).await?;
+            let role = person_roles::wanted(context, &client, name, role).await?;
             let user = user(context, &client, args, name).await?;
             allowed = person_roles::give(&client, &user, role).await?;
             let metadata = invitation.metadata_mut();
@@ -381,7 +379,7 @@ mod tests {
         assert!(node.contains("any number of nodes within 24h"), "{node}");
         let user = explained(Invited::User {
             name: "alice".to_owned(),
-            role: None,
+            role: RoleOptions::default(),
         });
         assert!(user.contains("BOSUN_INVITATION='bosun-x-1."), "{user}");
         assert!(user.contains("@[::1]:7600' bosun login\n"), "{user}");

@@ -107,7 +107,11 @@ impl Embedded {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
             is_embedded: true,
-            features: [settings.features, vec![bosun_proto::pod_runtime::TRIAL_NODE.to_owned()]].concat(),
+            features: [
+                settings.features,
+                vec![bosun_proto::pod_runtime::TRIAL_NODE.to_owned()],
+            ]
+            .concat(),
             kubelet_directory: rustix::process::getuid()
                 .is_root()
                 .then(|| bosun_node_agent::KUBELET_DIRECTORY_DEFAULT.into()),

@@ -120,10 +120,7 @@ enum Network {
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let data_home = context.environment.data_home.as_ref();
     let data_directory = check_directory(args.data_dir, data_home.map(|home| home.join("agent")))?;
-    let node_name = match args.node_name {
-        Some(name) => name,
-        None => hostname()?,
-    };
+    let node_name = args.node_name.map_or_else(hostname, Ok)?;
     let invitation = match (args.invitation, &context.environment.invitation) {
         (Some(invitation), _) => Some(invitation.context("--invitation")?),
         (None, Some(invitation)) => Some(invitation.clone().context("BOSUN_INVITATION")?),
@@ -168,7 +165,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let is_default = args.runtime == RuntimeOption::Auto;
     let kind = runtime::resolve(&context.host, &data_directory, args.runtime).await?;
     config.features = args.declare;
-    config.features.extend(runtime::feature_of_default(&kind).filter(|_| is_default));
+    config
+        .features
+        .extend(runtime::feature_of_default(&kind).filter(|_| is_default));
     let runtime = runtime::supervised(&context.host, &data_directory, &kind, Lifetime::TheirOwn, images);
     let stop = Stop::listen();
     let agent = bosun_node_agent::run_supervised(config, host, runtime.with_watchdog(args.watchdog));

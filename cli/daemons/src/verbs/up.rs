@@ -95,7 +95,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         (args.servers.unwrap_or(1), args.nodes.unwrap_or(1), args.listen);
     let first_node = layout.directory.join("node-1/data");
     let (runtime, features) = choose_runtime(context, args.runtime, &first_node);
-    let RuntimeOption::Kind(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) = runtime else {
+    let RuntimeOption::Kind(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) =
+        runtime
+    else {
         let message = "--runtime: a cluster of --servers or --nodes cannot use an engine; choose builtin, mixed or process";
         return Err(UsageError::new(message).into());
     };
@@ -104,7 +106,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let images = registries.settings(&context.environment, &*context.host.disk, &layout.directory)?;
     registries.image_dir = Some(images.directory);
     local_nodes::configure(&mut layout, &kind, &registries, &context.environment);
-    layout.agent_options.extend(features.iter().map(|feature| format!("--declare={feature}")));
+    layout
+        .agent_options
+        .extend(features.iter().map(|feature| format!("--declare={feature}")));
     layout.server_options = args.webhooks.words();
     let limit = args.limit.shutdown_timeout;
     layout
@@ -204,7 +208,11 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
 }
 
 /// The runtime, and what the nodes declare because of that choice.
-fn choose_runtime(context: &CommandContext, asked: Option<RuntimeOption>, agent_directory: &Path) -> (RuntimeOption, Vec<String>) {
+fn choose_runtime(
+    context: &CommandContext,
+    asked: Option<RuntimeOption>,
+    agent_directory: &Path,
+) -> (RuntimeOption, Vec<String>) {
     if let Some(asked) = asked {
         return (asked, Vec::new());
     }

@@ -23,7 +23,7 @@ pub(crate) fn admit_template<O: Resource>(
     template: &PodTemplateSpec,
 ) -> Result<PodTemplateSpec, String> {
     let metadata = owner.metadata();
-    let mut template = pod_template::admit(snapshot, &metadata.namespace, template)?;
+    let mut template = pod_template::admit_for(snapshot, metadata, template)?;
     attempt::number(snapshot, &mut template);
     pod::set_controller(&mut template, controller_reference(O::KIND, metadata));
     Ok(template)

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bosun_core::admission::pod_security;
+use bosun_core::isolation_gaps;
 use bosun_core::kinds::{loaded_image, node, persistent_volume_claim, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
 use bosun_core::volumes::{PodVolumes, TakenStorage};
 use bosun_proto::apps_v1::DaemonSet;
 use bosun_proto::core_v1::{Node, NodeAffinity, PersistentVolumeClaim, Pod, Toleration};
-use bosun_proto::pod_runtime::{ImageNeed, from_image};
+use bosun_proto::pod_runtime::ImageNeed;
 use bosun_proto::{Kind, Resource};
 
 use super::priority::Priority;
@@ -29,6 +30,8 @@ pub(crate) struct PodRequirements<'a> {
     pub(crate) node_affinity: Option<&'a NodeAffinity>,
     /// Whether it needs a node that isolates pods, runs images, or runs host processes.
     pub(crate) image_need: ImageNeed,
+    /// A NetworkPolicy selects it, so it needs a node that enforces policies.
+    pub(crate) needs_policies: bool,
     /// The format of the log's entries, on which it depends whether a node counts as isolating.
     pub(crate) entry_format: u32,
     /// A container has no image, so it needs a node that runs pods as processes.
@@ -66,7 +69,7 @@ impl<'a> PodRequirements<'a> {
         let priority = Priority::of(snapshot, spec);
         let image_need = ImageNeed::of(
             spec,
-            pod_security::needs_isolation(snapshot, &pod.metadata().namespace),
+            pod_security::needs_isolation(snapshot, &pod.metadata().namespace, pod.metadata.as_ref()),
         );
         let mut volumes = PodVolumes::of(snapshot, pod, taken);
         if let Some(problem) = why_claim_is_reserved(snapshot, pod, priority) {
@@ -83,6 +86,7 @@ impl<'a> PodRequirements<'a> {
                 .as_ref()
                 .and_then(|affinity| affinity.node_affinity.as_ref()),
             image_need,
+            needs_policies: isolation_gaps::needs_policies(snapshot, pod),
             entry_format: snapshot.entry_format(),
             lacks_image: pod::lacks_image(spec),
             has_loaded_image: snapshot.count(Kind::LoadedImage) > 0
@@ -107,6 +111,7 @@ impl<'a> PodRequirements<'a> {
             && self.node_affinity.is_none()
             && matches!(self.image_need, ImageNeed::Entrypoint | ImageNeed::Optional)
             && !self.has_loaded_image
+            && !self.needs_policies
             && self.volumes.is_empty()
     }
 }
@@ -183,11 +188,7 @@ pub(crate) fn host_ports(pod: &Pod) -> impl Iterator<Item = HostPort<'_>> {
                 &port.host_ip
             },
             is_of_process: false,
-            image_need: match from_image(pod) {
-                Some(true) => ImageNeed::ImageClass,
-                Some(false) => ImageNeed::HostClass,
-                None => ImageNeed::of_spec(pod::spec(pod)),
-            },
+            image_need: ImageNeed::of_pod(pod),
         };
         let container_port = HostPort {
             port: port.container_port,

@@ -50,6 +50,10 @@ pub(crate) fn admit(
             Some(_) | None => Err(problem.to_owned()),
         };
     }
+    // A new node joins the pod network a moment after it is ready.
+    if let Some(why) = filters::explain_policies(&requirements, node) {
+        return Err(format!("1 {why}"));
+    }
     if let Some(why) = volumes.driver_objection(node) {
         return Err(format!(
             "node {name} of spec.nodeName cannot mount its volumes yet: {why}"

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
 use bosun_core::kinds::pod::needs_node;
-use bosun_core::kinds::{controller_of, node, persistent_volume, pod, pod_security, volume_holder};
+use bosun_core::kinds::{controller_of, node, persistent_volume, pod, volume_holder};
 use bosun_core::state::{Change, Snapshot};
 use bosun_core::volumes::clones;
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
+use bosun_proto::core_v1::{Node, PersistentVolume, Pod};
 use bosun_proto::pod_runtime::from_image;
 use bosun_proto::volumes::csi_source;
 use bosun_proto::{Key, Kind, Object, Resource};
@@ -121,15 +121,17 @@ fn of_object(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let labels = |object: Option<&Object>| object.map(|object| object.metadata().labels.clone());
     let is_relabelled = change.key.kind == Kind::Namespace && labels(old) != labels(new);
     let mut keys = Vec::new();
-    if change.key.kind == Kind::LoadedImage && new.is_none() {
-        let waiting = snapshot.unassigned_pods().filter(|pod| needs_node(pod));
-        let of_namespace = waiting.filter(|pod| *change.key.namespace == *pod.metadata().namespace);
-        keys.extend(of_namespace.map(|pod| pod.key()));
-    }
-    if is_relabelled && needs_isolation(old) != needs_isolation(new) {
-        let waiting = snapshot.unassigned_pods().filter(|pod| needs_node(pod));
-        let of_namespace = waiting.filter(|pod| *change.key.name == *pod.metadata().namespace);
-        keys.extend(of_namespace.map(|pod| pod.key()));
+    let namespace = match change.key.kind {
+        Kind::LoadedImage if new.is_none() => Some(&change.key.namespace),
+        Kind::NetworkPolicy => Some(&change.key.namespace),
+        _ => is_relabelled.then_some(&change.key.name),
+    };
+    if let Some(namespace) = namespace {
+        keys.extend(
+            self::keys(snapshot)
+                .into_iter()
+                .filter(|key| key.namespace == *namespace),
+        );
     }
     if (is_node && offers_differ(old_node, new_node) && anything_waits(snapshot))
         || (is_relabelled && any_depends_on_other_pods(snapshot))
@@ -181,16 +183,13 @@ fn frees_slot(change: &Change) -> bool {
     slots(change.new.as_ref()) < slots(change.old.as_ref())
 }
 
-fn needs_isolation(namespace: Option<&Object>) -> bool {
-    let namespace = namespace.and_then(Namespace::from_object);
-    namespace.is_some_and(|namespace| pod_security::needs_isolation(namespace))
-}
-
 fn of_pod(old: Option<&Pod>, new: Option<&Pod>, either: &Pod, snapshot: &Snapshot) -> Vec<Key> {
     // A change of the status is no reason to try again: the scheduler itself writes there why no node is suitable.
     // Compared last, as specs are long.
     let is_new_demand = || {
-        old.map(pod::spec) != new.map(pod::spec) || old.and_then(gang::job_uid) != new.and_then(gang::job_uid)
+        old.map(|pod| &pod.metadata().labels) != new.map(|pod| &pod.metadata().labels)
+            || old.map(pod::spec) != new.map(pod::spec)
+            || old.and_then(gang::job_uid) != new.and_then(gang::job_uid)
     };
     if new.is_some_and(|new| needs_node(new) || pod::awaits_node_admission(new)) && is_new_demand() {
         return vec![either.key()];
@@ -250,6 +249,7 @@ fn offers_differ(old: Option<&Arc<Node>>, new: Option<&Arc<Node>>) -> bool {
     node::accepts_daemon_pods(old) != node::accepts_daemon_pods(new)
         || node::status(old).declared_features != node::status(new).declared_features
         || node::runs_processes(old) != node::runs_processes(new)
+        || node::enforces_network_policies(old) != node::enforces_network_policies(new)
         || node::spec(old) != node::spec(new)
         || node::status(old).allocatable != node::status(new).allocatable
         || old.metadata().labels != new.metadata().labels

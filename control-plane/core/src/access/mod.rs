@@ -6,6 +6,7 @@
 
 mod account_token;
 mod agent_authorization;
+pub mod confinement;
 mod deletion;
 mod founding;
 mod invitation;

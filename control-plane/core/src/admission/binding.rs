@@ -9,11 +9,11 @@ use super::node_loss_policy;
 use super::pod_security::{NEEDS_ISOLATION, needs_isolation};
 use crate::kinds::{node, pod};
 use crate::refusal::Refusal;
-use crate::rehearsal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};
 use crate::volumes::provisioning::SELECTED_NODE;
 use crate::volumes::{PodVolumes, TakenStorage, holders};
+use crate::{isolation_gaps, rehearsal};
 
 /// Admits the binding of a pod. The preconditions (the pod has no node yet, the node accepts pods and has room) are
 /// checked when the write is applied.
@@ -50,12 +50,14 @@ pub fn bind(
         return refuse("it waits until all of spec.schedulingGates are taken away".into());
     }
     let stored_node = snapshot.find::<Node>("", node);
-    let is_isolating = stored_node.is_some_and(|node| node::isolates_pods(node, snapshot.entry_format()));
-    let need = ImageNeed::of(spec, needs_isolation(snapshot, &key.namespace));
-    if !is_isolating && need == ImageNeed::Isolation {
-        return Err(Refusal::Forbidden(key.clone(), NEEDS_ISOLATION.into()));
-    }
-    if let Some(obstacle) = rehearsal::obstacle(snapshot, stored) {
+    let need = ImageNeed::of(
+        spec,
+        needs_isolation(snapshot, &key.namespace, stored.metadata.as_ref()),
+    );
+    let target = stored_node.map(AsRef::as_ref);
+    if let Some(obstacle) =
+        isolation_obstacle(snapshot, stored, need, target).or_else(|| rehearsal::obstacle(snapshot, stored))
+    {
         return Err(Refusal::Forbidden(key.clone(), obstacle));
     }
     let volumes = PodVolumes::of(snapshot, stored, &TakenStorage::default());
@@ -95,6 +97,23 @@ pub fn bind(
         object: bound(stored, node.to_owned(), on_node_loss, stamp.now),
         warnings: Vec::new(),
     })
+}
+
+/// Why the node would not isolate the pod. A node that does not exist isolates nothing.
+fn isolation_obstacle(
+    snapshot: &Snapshot,
+    pod: &Pod,
+    need: ImageNeed,
+    node: Option<&Node>,
+) -> Option<String> {
+    if need == ImageNeed::Isolation
+        && !node.is_some_and(|node| node::isolates_pods(node, snapshot.entry_format()))
+    {
+        return Some(NEEDS_ISOLATION.into());
+    }
+    let lacks_policies = isolation_gaps::needs_policies(snapshot, pod)
+        && !node.is_some_and(|node| isolation_gaps::meets_policies(node, need));
+    lacks_policies.then(|| format!("1 {}", isolation_gaps::NO_POLICIES))
 }
 
 /// Why a pod with these volumes cannot be bound to the node now.

@@ -6,12 +6,13 @@ use super::{
     Admitted, built_in, check_size, custom, job_retry, limit_ranges, limits, missing_image, network,
     pipeline, pipeline_retry, pod_security, priority, template_ports, warnings,
 };
+use crate::access::confinement;
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Rejection, Snapshot, Write, namespace_accepts};
-use crate::{job_dependencies, managed_fields};
+use crate::{isolation_gaps, job_dependencies, managed_fields};
 
 /// Fills in and checks a new object.
 pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) -> Result<Admitted, Refusal> {
@@ -56,7 +57,9 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     let mut warnings = warnings(snapshot, &object);
     warnings.extend(job_warning);
     warnings.extend(kinds::create_warnings(&object));
+    confinement::check(snapshot, None, &object)?;
     warnings.extend(pod_security::check(snapshot, None, &object)?);
+    isolation_gaps::admit(snapshot, None, &mut object)?;
     network::allocate(snapshot, &mut object)?;
     limits::check(snapshot, None, &object)?;
     let admitted = Admitted {

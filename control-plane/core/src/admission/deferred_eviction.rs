@@ -36,7 +36,9 @@ pub(super) fn is_needed(snapshot: &Snapshot, evicted: &Pod) -> bool {
     let mut siblings = snapshot.controlled_by::<Pod>(&set.metadata().uid);
     serves(evicted)
         && !pod::is_single_copy(evicted)
-        && owner.is_some_and(|owner| DeploymentBudget::of(deployment::spec(owner)).surge > 0 && !one_writer::is_needed(snapshot, owner))
+        && owner.is_some_and(|owner| {
+            DeploymentBudget::of(deployment::spec(owner)).surge > 0 && !one_writer::is_needed(snapshot, owner)
+        })
         && snapshot.services_selecting(evicted).next().is_some()
         && siblings.all(|pod| !serves(pod) || is_cordoned(pod))
 }

@@ -15,7 +15,11 @@ pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     };
     let need = ImageNeed::of(
         spec,
-        pod_security::needs_isolation(snapshot, &object.metadata().namespace),
+        pod_security::needs_isolation(
+            snapshot,
+            &object.metadata().namespace,
+            kinds::pod_metadata(object),
+        ),
     );
     let assumed = snapshot
         .all::<Node>(None)

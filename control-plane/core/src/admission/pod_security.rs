@@ -7,8 +7,9 @@ use bosun_proto::core_v1::{Namespace, Node, Pod, PodSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Object, Resource};
 
+use crate::access::confinement;
 use crate::kinds::pod_security::{PodSecurityLevel, PodSecurityMode, level, version_warnings, violations};
-use crate::kinds::{self, node, pod, template};
+use crate::kinds::{node, pod, template};
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
 
@@ -16,15 +17,15 @@ use crate::state::Snapshot;
 const EXISTING_PODS_MAX: usize = 3_000;
 
 /// Why a pod cannot run on a node that does not isolate pods.
-pub const NEEDS_ISOLATION: &str = "the namespace's label pod-security.kubernetes.io/enforce needs a node that isolates \
-                                          pods: one with Docker, with containerd and CNI, or with --runtime builtin or mixed as root";
+pub const NEEDS_ISOLATION: &str = "the pod needs a node that isolates pods: one whose agent runs as root without --runtime process, and \
+                                   has CNI if it uses containerd; the namespace's label pod-security.kubernetes.io/enforce=privileged \
+                                   allows any node";
 
 static NO_ANNOTATIONS: BTreeMap<String, String> = BTreeMap::new();
 
-/// Whether the pods of the namespace with this name may run only on nodes that isolate pods.
-pub fn needs_isolation(snapshot: &Snapshot, namespace: &str) -> bool {
-    let namespace = snapshot.find::<Namespace>("", namespace);
-    namespace.is_some_and(|namespace| kinds::pod_security::needs_isolation(namespace))
+/// Whether a pod with this metadata may run only on nodes that isolate pods, because of its namespace or its author.
+pub fn needs_isolation(snapshot: &Snapshot, namespace: &str, metadata: Option<&ObjectMeta>) -> bool {
+    confinement::enforced_level(snapshot, namespace, metadata) > PodSecurityLevel::Privileged
 }
 
 /// Why pods cannot be created in a namespace, because they do more than its level allows.
@@ -34,8 +35,15 @@ pub(super) fn why_refused(
     metadata: Option<&ObjectMeta>,
     spec: &PodSpec,
 ) -> Option<String> {
-    let level = level_of(snapshot, namespace, PodSecurityMode::Enforce);
-    Some(format!("violates {}", excess(level, metadata, spec)?))
+    let excess = excess(
+        confinement::enforced_level(snapshot, namespace, metadata),
+        metadata,
+        spec,
+    )?;
+    Some(match confinement::labelled_level(snapshot, namespace) {
+        Some(_) => format!("violates {excess}"),
+        None => format!("violates {excess}; {}", confinement::way_out(namespace)),
+    })
 }
 
 /// What the audit log has to say about a pod or pod template that was written: everything that the level for audits

@@ -2,15 +2,32 @@
 //! Where a mutating webhook may change them, the checks wait for its answer: see [`review::check_created`].
 
 use bosun_proto::core_v1::PodTemplateSpec;
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object};
 
 use super::{built_in, limit_ranges, limits, pod_security, review};
+use crate::isolation_gaps;
 use crate::kinds::{self, pod};
 use crate::state::Snapshot;
 
 /// How long a controller waits before it tries again to create pods that were refused.
 pub const REFUSED_SECONDS: i64 = 10;
+
+/// [`admit`] for the pods that this owner creates.
+///
+/// # Errors
+/// As [`admit`], and if the template's RuntimeClass does not exist.
+pub fn admit_for(
+    snapshot: &Snapshot,
+    owner: &ObjectMeta,
+    template: &PodTemplateSpec,
+) -> Result<PodTemplateSpec, String> {
+    if let Some(spec) = &template.spec {
+        isolation_gaps::check_class(snapshot, owner, spec)?;
+    }
+    admit(snapshot, &owner.namespace, template)
+}
 
 /// The template with the priority and all defaults of pods, so that the new pods can share the spec in memory.
 ///

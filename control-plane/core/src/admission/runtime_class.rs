@@ -1,5 +1,5 @@
-//! Gives pods the overhead and the scheduling of their RuntimeClass. Source: Kubernetes, which also refuses a pod whose class does not
-//! exist. Here such a pod only gets a warning, because releases have run it.
+//! Gives pods the overhead and the scheduling of their RuntimeClass. Source: Kubernetes. [`crate::isolation_gaps`] deals with a class or
+//! a handler that does not exist.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use bosun_proto::core_v1::{Pod, PodSpec};
 use bosun_proto::k8s::node::v1::RuntimeClass;
 use bosun_proto::{Object, Quantity, Resource};
 
-use crate::kinds::pod;
+use crate::isolation_gaps;
+use crate::kinds::{self, pod};
 use crate::state::Snapshot;
 
 /// The class that a spec names, if it exists.
@@ -15,6 +16,15 @@ pub fn of<'a>(snapshot: &'a Snapshot, spec: &PodSpec) -> Option<&'a RuntimeClass
     snapshot
         .find::<RuntimeClass>("", spec.runtime_class_name.as_deref()?)
         .map(AsRef::as_ref)
+}
+
+/// The warning about a class that nodes cannot provide.
+pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
+    let (spec, path) = kinds::pod_spec_and_path(object)?;
+    Some(format!(
+        "{path}.runtimeClassName: {}",
+        isolation_gaps::class_gap(snapshot, spec)?
+    ))
 }
 
 /// Adds the settings of the class that the spec names. Idempotent.

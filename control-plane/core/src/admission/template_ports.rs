@@ -1,12 +1,10 @@
 //! The `hostPort`s that releases up to d392794e wrote into templates with `hostNetwork`. Today only pods get this default.
 //! Without them, the same manifest would roll a stored workload out again, and a stored Job would refuse it.
 
-use std::sync::Arc;
-
 use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 
-use crate::kinds::{pod, template};
+use crate::kinds::{pod, template, template_mut};
 use crate::state::Snapshot;
 
 /// The first entry format whose servers all leave the default out.
@@ -65,15 +63,7 @@ fn on_host_network(object: &Object) -> Option<&PodSpec> {
 /// The template of an object whose kind those releases had.
 fn released_template(object: &mut Object) -> Option<&mut PodTemplateSpec> {
     match object {
-        Object::Job(job) => Arc::make_mut(job).spec.as_mut()?.template.as_mut(),
-        Object::CronJob(cron_job) => {
-            let job = Arc::make_mut(cron_job).spec.as_mut()?.job_template.as_mut()?;
-            job.spec.as_mut()?.template.as_mut()
-        }
-        Object::Deployment(deployment) => Arc::make_mut(deployment).spec.as_mut()?.template.as_mut(),
-        Object::ReplicaSet(set) => Arc::make_mut(set).spec.as_mut()?.template.as_mut(),
-        Object::StatefulSet(set) => Arc::make_mut(set).spec.as_mut()?.template.as_mut(),
-        Object::DaemonSet(set) => Arc::make_mut(set).spec.as_mut()?.template.as_mut(),
-        _ => None,
+        Object::ReplicationController(_) | Object::PodTemplate(_) => None,
+        _ => template_mut(object),
     }
 }

@@ -9,11 +9,12 @@ use super::{
     Admitted, check_size, claims, custom, deletion, limits, missing_image, network, pipeline, pod_security,
     pod_status, priority, runtime_class, template_ports, warnings,
 };
+use crate::access::confinement;
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
 use crate::refusal::{MODIFIED, Refusal};
 use crate::state::Snapshot;
-use crate::{job_dependencies, managed_fields, scale};
+use crate::{isolation_gaps, job_dependencies, managed_fields, scale};
 
 /// Replaces an object except for its status and the fields that the system sets.
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
@@ -59,7 +60,9 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
     warnings.extend(pipeline::trigger_warning(snapshot, stored, &object, now));
     warnings.extend(ignored);
     warnings.extend(scale::warning(snapshot, stored, &object));
+    confinement::check(snapshot, Some(stored), &object)?;
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
+    isolation_gaps::admit(snapshot, Some(stored), &mut object)?;
     network::allocate(snapshot, &mut object)?;
     limits::check(snapshot, Some(stored), &object)?;
     let writes = writes_of(snapshot, stored, object.clone(), now);

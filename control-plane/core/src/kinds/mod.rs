@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::custom_v1::CustomObject;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::Time;
@@ -35,6 +34,7 @@ mod policy_rules;
 pub mod problem;
 pub(crate) mod resource_names;
 mod selector;
+mod templates;
 mod tolerated;
 pub mod toleration;
 mod unenforced;
@@ -98,7 +98,10 @@ pub mod validating_admission_policy_binding;
 pub mod validating_webhook_configuration;
 pub mod volume_attachment;
 
-pub use unenforced::processes::{mixed_warnings, pod_spec_and_path, process_warnings};
+pub use templates::pod_spec_and_path;
+pub(crate) use templates::{pod_metadata, template, template_mut};
+pub(crate) use unenforced::isolation::missing_isolation;
+pub use unenforced::processes::{mixed_warnings, process_warnings};
 
 /// The rules of one kind. A kind without any of its own has `impl Rules for Lease {}` in its file.
 pub trait Rules: Resource {
@@ -273,24 +276,6 @@ pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
         warnings.extend(external_deletion::warning(old, new));
     }
     warnings
-}
-
-/// The template for pods in an object, if it has one.
-pub(crate) fn template(object: &Object) -> Option<&PodTemplateSpec> {
-    match object {
-        Object::Job(job) => job::spec(job).template.as_ref(),
-        Object::CronJob(cron_job) => {
-            let job = cron_job::spec(cron_job).job_template.as_ref()?;
-            job.spec.as_ref()?.template.as_ref()
-        }
-        Object::Deployment(deployment) => deployment::spec(deployment).template.as_ref(),
-        Object::ReplicaSet(replica_set) => replica_set::spec(replica_set).template.as_ref(),
-        Object::ReplicationController(set) => replication_controller::spec(set).template.as_ref(),
-        Object::PodTemplate(stored) => stored.template.as_ref(),
-        Object::StatefulSet(set) => stateful_set::spec(set).template.as_ref(),
-        Object::DaemonSet(set) => daemon_set::spec(set).template.as_ref(),
-        _ => None,
-    }
 }
 
 /// The paths a field selector may name for a kind.

@@ -36,6 +36,16 @@ pub(crate) const REHEARSAL_ANNOTATION: &str = "bosun.dev/rehearsal";
 pub const LOAD_BALANCER_ANNOTATION: &str = "bosun.dev/load-balancer";
 /// The annotation of the settings' namespace with the issuer of new tokens.
 pub(crate) const TOKEN_ISSUER_ANNOTATION: &str = "bosun.dev/token-issuer";
+/// The annotation of the settings' namespace with the number of the last migration of stored objects.
+pub const MIGRATION_ANNOTATION: &str = "bosun.dev/migration";
+/// The number of the last migration that this version has. A new cluster needs none.
+pub const MIGRATION_LAST: &str = "1";
+/// The annotation of a namespace that a migration has labelled `privileged`. An administrator removes it to agree.
+pub(crate) const LABELLED_BY_UPGRADE: &str = "bosun.dev/labelled-by-upgrade";
+/// With the value [`ACCEPT`], this label lets the pods of a namespace run without isolation that they ask for.
+pub(crate) const UNENFORCED_LABEL: &str = "bosun.dev/unenforced";
+/// The value of [`UNENFORCED_LABEL`].
+pub(crate) const ACCEPT: &str = "accept";
 /// The API of this cluster, as the audience of a token. Also the issuer of tokens without a public key.
 pub const TOKEN_AUDIENCE: &str = "https://bosun.internal";
 /// The highest weight.
@@ -91,6 +101,9 @@ impl Rules for Namespace {
         Check::collect(|check| {
             pod_security::check_labels(check, &self.metadata().labels);
             check_settings(check, self);
+            if let Some(value) = self.metadata().labels.get(UNENFORCED_LABEL) {
+                check.one_of(&format!("metadata.labels[{UNENFORCED_LABEL}]"), value, &[ACCEPT]);
+            }
             check.at("metadata.annotations", |check| {
                 DELAY.check(check, &self.metadata().annotations);
             });
@@ -112,6 +125,7 @@ impl Rules for Namespace {
                 let [old, new] = [old, self].map(|namespace| namespace.metadata().annotations.get(*name));
                 let way_out = match *name {
                     LINES_ANNOTATION | REHEARSAL_ANNOTATION => "only the restore of a backup sets it",
+                    MIGRATION_ANNOTATION => "only an upgrade sets it",
                     _ => "start the servers with --pod-cidr or --service-cidr",
                 };
                 check.unchanged(&format!("metadata.annotations[{name}]"), &old, &new, way_out);
@@ -183,6 +197,7 @@ fn leader_annotations(namespace: &Namespace) -> &'static [&'static str] {
             SERVICE_CIDR_ANNOTATION,
             LINES_ANNOTATION,
             REHEARSAL_ANNOTATION,
+            MIGRATION_ANNOTATION,
         ]
     } else {
         &[]

@@ -10,6 +10,9 @@ use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
 
+/// The handlers that stand for an ordinary container. Nodes have no sandbox.
+pub(crate) const HANDLERS: [&str; 2] = ["runc", "crun"];
+
 impl Rules for RuntimeClass {
     fn validate(&self) -> Vec<FieldError> {
         Check::collect(|check| {
@@ -48,7 +51,13 @@ impl Rules for RuntimeClass {
     }
 
     fn warnings(&self) -> Vec<String> {
-        vec!["handler is ignored: pods of this class get its overhead and scheduling, but no other runtime or sandbox".into()]
+        let warning = || {
+            format!(
+                "handler: pods of this class will not start, because nodes have only {}",
+                HANDLERS.join(" and ")
+            )
+        };
+        Vec::from_iter((!HANDLERS.contains(&self.handler.as_str())).then(warning))
     }
 
     const COLUMNS: &'static [Column] = &[Column::new("Handler"), Column::new("Age")];

@@ -4,6 +4,7 @@
 
 mod cron_jobs;
 mod evictions;
+mod isolation;
 mod long_runs;
 mod machines;
 pub mod replicas;

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object};
 use serde::Serialize;
 
-use super::{WAIT_SECONDS, from_first_moment, may_be_starting, replicas};
+use super::{WAIT_SECONDS, from_first_moment, isolation, may_be_starting, replicas};
 use crate::daily_backups::DailyBackups;
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
@@ -21,7 +21,7 @@ const ENTRIES_MAX: usize = 500;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.
-const KINDS: [Kind; 11] = [
+const KINDS: [Kind; 12] = [
     Kind::Namespace,
     Kind::Node,
     Kind::CronJob,
@@ -33,6 +33,7 @@ const KINDS: [Kind; 11] = [
     Kind::DaemonSet,
     Kind::Pod,
     Kind::PersistentVolumeClaim,
+    Kind::NetworkPolicy,
 ];
 
 /// The problems that one person may see.
@@ -102,8 +103,12 @@ impl ProblemReport {
                 problem,
             }
         };
+        // These are no outages, so only the report has them.
+        let unisolated = listed(snapshot, namespace, &shown)
+            .filter_map(|object| Some((object, isolation::of(snapshot, object)?)));
         let mut items: Vec<ProblemEntry> = of_kinds(snapshot, namespace, &shown, now)
             .filter(|(_, problem)| !may_be_starting(problem, now))
+            .chain(unisolated)
             .map(entry)
             .collect();
         items.sort_by_key(|item| {
@@ -140,11 +145,19 @@ fn of_kinds<'a>(
     shown: &'a [Kind],
     now: Time,
 ) -> impl Iterator<Item = (&'a Object, Problem)> {
+    listed(snapshot, namespace, shown)
+        .filter_map(move |object| Some((object, from_first_moment(snapshot, object, now)?)))
+}
+
+fn listed<'a>(
+    snapshot: &'a Snapshot,
+    namespace: Option<&'a str>,
+    shown: &'a [Kind],
+) -> impl Iterator<Item = &'a Object> {
     shown
         .iter()
         .flat_map(move |kind| snapshot.list(*kind, namespace.filter(|_| kind.info().namespaced)))
         .filter(move |object| object.kind() != Kind::Pod || !has_controller(object, shown))
-        .filter_map(move |object| Some((object, from_first_moment(snapshot, object, now)?)))
 }
 
 fn has_controller(object: &Object, shown: &[Kind]) -> bool {

@@ -43,7 +43,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// 9: directories have generations, which claims can adopt. The servers supply the script of volume backups.
 /// A holder of an NFS volume gets orders while it has pods, and older leaders would take the answer for a release.
 /// Pods have `status.usage`, and Notifications may quote output. Leaders obey parameters and maintenance windows, and account for due times.
-/// 10: the leader keeps pods of people without full control away from the host, and a job for one time of day runs once a day.
+/// 10: servers confine the pods of callers without full control, and keep pods from running without the isolation that they ask for.
 pub const ENTRY_FORMAT: u32 = 10;
 
 /// From this format on, writes leave out parts of objects.

@@ -29,6 +29,16 @@ impl Snapshot {
             .and_then(R::from_object)
     }
 
+    /// The controller of the object with this metadata, and then that object's controller. The chain from a pod to a Deployment or a
+    /// CronJob is no longer.
+    pub(crate) fn controllers<'a>(&'a self, metadata: &'a ObjectMeta) -> impl Iterator<Item = &'a Object> {
+        let controller =
+            |metadata: &ObjectMeta| self.owner(&metadata.namespace, kinds::controller_of(metadata)?);
+        let first = controller(metadata);
+        let second = first.and_then(|first| controller(first.metadata()));
+        first.into_iter().chain(second)
+    }
+
     /// The object with this uid. Does not find pods and Events: there are many, and nothing needs to find them by
     /// uid.
     pub fn by_uid(&self, uid: &str) -> Option<&Object> {

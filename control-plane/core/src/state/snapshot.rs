@@ -6,6 +6,8 @@ use std::sync::Arc;
 use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Name, Object, Resource, Time};
 
+use bosun_proto::network::SETTINGS_NAMESPACE;
+
 use super::codec::ENTRY_FORMAT;
 use super::creation_limit::CreationLimit;
 use super::deletion_limit::DeletionLimit;
@@ -25,6 +27,7 @@ use super::waiting_pods::WaitingPods;
 use super::write::version_of;
 use crate::cron::TimeZones;
 use crate::kinds::bindings::RoleHolder;
+use crate::kinds::namespace::MIGRATION_ANNOTATION;
 use crate::resource_amounts::ResourceAmounts;
 
 /// All objects at one version. Cloning is cheap; a clone never changes.
@@ -107,6 +110,12 @@ impl Snapshot {
     /// something that older servers would drop or misread.
     pub fn entry_format(&self) -> u32 {
         self.entry_format
+    }
+
+    /// Whether the objects of an upgraded cluster are not migrated yet. Until they are, rules that would stop their pods do not apply.
+    pub fn awaits_migration(&self) -> bool {
+        let settings = self.get(&Key::new(Kind::Namespace, "", SETTINGS_NAMESPACE));
+        settings.is_some_and(|settings| !settings.metadata().annotations.contains_key(MIGRATION_ANNOTATION))
     }
 
     pub(super) fn set_entry_format(&mut self, format: u32) {

@@ -11,7 +11,11 @@ use crate::state::Snapshot;
 /// Whether the old pod of a Deployment has to end before its replacement starts, whatever its strategy says.
 pub fn is_needed(snapshot: &Snapshot, owner: &Deployment) -> bool {
     let spec = deployment::spec(owner);
-    let Some(pod_spec) = spec.template.as_ref().and_then(|template| template.spec.as_deref()) else {
+    let Some(pod_spec) = spec
+        .template
+        .as_ref()
+        .and_then(|template| template.spec.as_deref())
+    else {
         return false;
     };
     // A claim that is created later may be ReadWriteOnce.
@@ -30,7 +34,10 @@ pub(super) fn waits_for(snapshot: &Snapshot, new: &Pod, other: &Pod) -> bool {
     let is_of_replica_set = controller_of(other.metadata()).is_some_and(|owner| owner.kind == "ReplicaSet");
     let is_abandoned = || {
         let set = snapshot.controller::<ReplicaSet>(other.metadata());
-        set.is_none_or(|set| controller_of(set.metadata()).is_some_and(|owner| owner.kind == "Deployment") && deployment_of(snapshot, other).is_none())
+        set.is_none_or(|set| {
+            controller_of(set.metadata()).is_some_and(|owner| owner.kind == "Deployment")
+                && deployment_of(snapshot, other).is_none()
+        })
     };
     is_of_replica_set
         && !pod::spec(other).node_name.is_empty()
@@ -40,5 +47,7 @@ pub(super) fn waits_for(snapshot: &Snapshot, new: &Pod, other: &Pod) -> bool {
 
 fn deployment_of<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a Deployment> {
     let set = snapshot.controller::<ReplicaSet>(pod.metadata())?;
-    snapshot.controller::<Deployment>(set.metadata()).map(AsRef::as_ref)
+    snapshot
+        .controller::<Deployment>(set.metadata())
+        .map(AsRef::as_ref)
 }

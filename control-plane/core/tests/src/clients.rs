@@ -8,7 +8,7 @@ use bosun_core::refusal::Refusal;
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::{Node, NodeCondition, NodeStatus};
 use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta};
-use bosun_proto::network::Ranges;
+use bosun_proto::network::{Ranges, TUNNEL_KEY_ANNOTATION};
 use bosun_proto::scalars::{Quantity, Time};
 use bosun_proto::{Key, Kind, Object, Resource};
 use serde_json::Value;
@@ -49,6 +49,19 @@ impl Fixture {
             }),
             ..Node::default()
         });
+        self.stamp(|stamp| stamp.complete(&mut node));
+        self.must(vec![Write::Create(node)]);
+    }
+
+    /// A ready node with this `containerRuntimeVersion` and these features. With `bosun.dev/image-addresses`, it is in the pod network.
+    pub(crate) fn add_node_with(&mut self, name: &str, runtime: &str, features: &[&str]) {
+        let node = format!(
+            "{{apiVersion: v1, kind: Node, metadata: {{name: {name}, annotations: {{{TUNNEL_KEY_ANNOTATION}: k}}}}, spec: {{podCIDR: 10.244.{}.0/24}}, \
+             status: {{allocatable: {{pods: 9}}, declaredFeatures: {features:?}, conditions: [{{type: Ready, status: 'True'}}], \
+             nodeInfo: {{containerRuntimeVersion: '{runtime}://1'}}}}}}",
+            self.snapshot().count(Kind::Node)
+        );
+        let mut node = objects_from_yaml(&node).unwrap().remove(0);
         self.stamp(|stamp| stamp.complete(&mut node));
         self.must(vec![Write::Create(node)]);
     }

@@ -15,6 +15,7 @@ mod examples_tests;
 mod fields;
 mod fixture;
 mod invariants;
+mod isolation_gaps_tests;
 mod job_examples_tests;
 mod job_records_tests;
 mod leader;
@@ -24,6 +25,7 @@ mod long_run_tests;
 #[path = "../../src/test_manifests.rs"]
 mod manifests;
 mod metrics;
+mod migration_tests;
 mod network_tests;
 mod notifications;
 mod pipelines;

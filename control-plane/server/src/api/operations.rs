@@ -1,6 +1,7 @@
 //! What clients can do with objects and pods, in any protocol.
 
 use bosun_core::access::rbac::AccessRequest;
+use bosun_core::admission::request_key;
 use bosun_core::maintenance_window;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
@@ -235,10 +236,14 @@ impl Operations {
         Ok(records.find_in(request, snapshot?).await)
     }
 
-    /// The object with the requester's name in the maintenance windows that the request sets.
+    /// The object with what it has to say about the requester: their name in the maintenance windows that the request sets, and the mark
+    /// of a caller without full control.
     pub(super) fn signed(&self, snapshot: &Snapshot, mut object: Object) -> Object {
         let name = || self.requester.subject(snapshot).map(|subject| subject.name);
         maintenance_window::sign(snapshot, &mut object, || name().unwrap_or_default());
+        if let Some(caller) = self.authorization.limited_caller(snapshot) {
+            caller.mark(snapshot, &request_key(&object), &mut object);
+        }
         object
     }
 
@@ -282,8 +287,15 @@ impl Operations {
 
     async fn review_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
         let pod = pod_key(&start.namespace, &start.pod);
+        self.check_connection(&pod)?;
         self.review_connect(&pod, kind.subresource(), kind.options(start))
             .await
+    }
+
+    fn check_connection(&self, pod: &Key) -> Result<(), Refusal> {
+        let snapshot = self.replica().snapshot();
+        let caller = self.authorization.limited_caller(&snapshot);
+        caller.map_or(Ok(()), |caller| caller.check_connection(&snapshot, pod))
     }
 
     /// A connection of this server to a port of a pod. The caller has authorized and reviewed the request.
@@ -293,6 +305,7 @@ impl Operations {
         pod: &str,
         port: u16,
     ) -> Result<Connection, Refusal> {
+        self.check_connection(&pod_key(namespace, pod))?;
         let start = StreamStart {
             namespace: namespace.to_owned(),
             pod: pod.to_owned(),

@@ -11,6 +11,7 @@ use bosun_core::state::{NO_REQUEST, RequestId, Snapshot};
 use bosun_host::KeyDigest;
 use bosun_identity::sha256;
 use bosun_proto::access_v1::User;
+use bosun_proto::{Key, Kind};
 use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use percent_encoding::percent_decode_str;
 use tonic::Status;
@@ -133,6 +134,15 @@ impl Requester {
     /// Whether a program sends the request, by the token of a ServiceAccount.
     pub(crate) fn is_program(&self) -> bool {
         matches!(self.caller, Caller::ServiceAccount(_))
+    }
+
+    /// The pod whose token the request has, unless its sender acts as somebody else.
+    pub(crate) fn pod(&self) -> Option<Key> {
+        let Caller::ServiceAccount(bound_to) = &self.caller else {
+            return None;
+        };
+        let pod = bound_to.pod.as_ref().filter(|_| self.impersonation.is_empty())?;
+        Some(Key::new(Kind::Pod, &bound_to.namespace, &pod.name))
     }
 
     /// The name and the groups to which roles are bound.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_core::admission::{pod_security, priority};
+use bosun_core::isolation_gaps;
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::{ContainerStatus, Node, Pod, PodCondition};
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_proto::node_loss::NODE_LOST;
-use bosun_proto::pod_runtime::NEEDS_ISOLATION;
+use bosun_proto::pod_runtime::{NEEDS_ISOLATION, NO_RUNTIME_HANDLER};
 use bosun_proto::{Object, Resource};
 
 use super::node_changes::Changes;
@@ -76,7 +77,7 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
     messages
 }
 
-/// A pod as its agent gets it. Agents do not see namespaces, so the pod says whether its namespace needs isolation.
+/// A pod as its agent gets it. Agents see neither namespaces nor RuntimeClasses, so conditions tell them what these mean for the pod.
 fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
     let mut pod = pod.clone();
     pod::remove_assumed_ends(&mut pod);
@@ -84,10 +85,15 @@ fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
     if let Some(spec) = pod.spec.as_mut().filter(|spec| pod::token_volume::is_in(spec)) {
         pod::token_volume::remove(spec);
     }
-    if pod_security::needs_isolation(snapshot, &pod.metadata().namespace) {
+    let needs_isolation =
+        pod_security::needs_isolation(snapshot, &pod.metadata().namespace, pod.metadata.as_ref());
+    let isolation = needs_isolation.then(|| (NEEDS_ISOLATION, String::new()));
+    let handler = isolation_gaps::why_not_started(snapshot, &pod).map(|why| (NO_RUNTIME_HANDLER, why));
+    for (condition, message) in isolation.into_iter().chain(handler) {
         pod.status.get_or_insert_default().conditions.push(PodCondition {
-            r#type: NEEDS_ISOLATION.to_owned(),
+            r#type: condition.to_owned(),
             status: "True".to_owned(),
+            message,
             ..PodCondition::default()
         });
     }

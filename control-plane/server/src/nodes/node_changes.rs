@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
-use bosun_core::kinds::{persistent_volume, pod, pod_security, volume_holder};
+use bosun_core::kinds::{persistent_volume, pod, volume_holder};
 use bosun_core::state::{Change, Snapshot};
-use bosun_proto::core_v1::{Namespace, PersistentVolume, Pod};
+use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::images::copies;
 use bosun_proto::images_v1::LoadedImage;
 use bosun_proto::node::NetworkChanges;
-use bosun_proto::{Key, Kind, Object, Resource};
+use bosun_proto::{Key, Kind, Resource};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
@@ -307,11 +307,8 @@ impl Subscriptions {
                     }
                 });
             }
-            Kind::Namespace
-                if needs_isolation(change.old.as_ref()) != needs_isolation(change.new.as_ref()) =>
-            {
-                let pods = snapshot.all::<Pod>(Some(&*change.key.name));
-                for pod in pods.filter(|pod| !pod::is_finished(pod)) {
+            Kind::Namespace | Kind::RuntimeClass => {
+                for pod in pods_with_other_conditions(change, snapshot) {
                     let concerned = self.by_node.get(&pod::spec(pod).node_name);
                     put(&mut self.inboxes, concerned, |changes| {
                         changes.pods.insert(pod.key());
@@ -343,9 +340,21 @@ impl Subscriptions {
     }
 }
 
-fn needs_isolation(namespace: Option<&Object>) -> bool {
-    let namespace = namespace.and_then(Namespace::from_object);
-    namespace.is_some_and(|namespace| pod_security::needs_isolation(namespace))
+/// The pods whose agents may have to hear of a change of a Namespace or a RuntimeClass.
+fn pods_with_other_conditions<'a>(change: &Change, snapshot: &'a Snapshot) -> Vec<&'a Arc<Pod>> {
+    let name = &*change.key.name;
+    let [old, new] =
+        [&change.old, &change.new].map(|object| object.as_ref().map(|object| &object.metadata().labels));
+    let mut pods: Vec<&Arc<Pod>> = match change.key.kind {
+        Kind::Namespace if old == new => Vec::new(),
+        Kind::Namespace => snapshot.all(Some(name)).collect(),
+        _ => snapshot
+            .all(None)
+            .filter(|found: &&Arc<Pod>| pod::spec(found).runtime_class_name.as_deref() == Some(name))
+            .collect(),
+    };
+    pods.retain(|found| !pod::is_finished(found));
+    pods
 }
 
 /// The node that has to remove the directory of a volume because of this change.

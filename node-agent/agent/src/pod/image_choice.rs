@@ -30,7 +30,7 @@ const PROCESS_ADVICE: &str =
     "the pod ran as a host process, without its image; if it needs the image, use --runtime builtin";
 /// Why a node with the process runtime does not start a pod.
 const NO_IMAGES: &str = "the pod may only run from its image, and this node has --runtime process; delete the pod, or start the \
-                         agent with --runtime mixed";
+                         agent with --runtime builtin";
 
 /// How far this agent is with the decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub enum ImageChoice {
     Made,
 }
 
-/// Whether the server that has sent a pod says that its namespace has a Pod Security level.
+/// Whether the server that has sent a pod says that it must not be a host process.
 pub(super) fn needs_isolation(sent: &PodStatus) -> bool {
     sent.conditions
         .iter()

@@ -62,12 +62,17 @@ impl Life {
     }
 
     fn set_level(&mut self) {
+        self.send_conditions(&[NEEDS_ISOLATION]);
+    }
+
+    fn send_conditions(&mut self, types: &[&str]) {
         let mut sent = self.stored();
-        let condition = PodCondition {
-            r#type: NEEDS_ISOLATION.to_owned(),
+        let conditions = types.iter().map(|name| PodCondition {
+            r#type: (*name).to_owned(),
+            message: "why".to_owned(),
             ..PodCondition::default()
-        };
-        sent.status.get_or_insert_default().conditions.push(condition);
+        });
+        sent.status.get_or_insert_default().conditions.extend(conditions);
         self.record.update(sent);
     }
 
@@ -346,4 +351,25 @@ fn a_program_is_needed_unless_a_volume_or_an_earlier_container_could_bring_it() 
     let life = life("Never", &[container("init")], &[container("a")], "");
     let needed = needed_programs(&life.record, &life.node);
     assert_eq!((needed.len(), &*needed[0].id.container), (1, "init"));
+}
+
+#[test]
+fn a_pod_does_not_begin_without_the_handler_of_its_class() {
+    let missing = [bosun_proto::pod_runtime::NO_RUNTIME_HANDLER];
+    let mut life = on(None, COMMAND, "");
+    life.send_conditions(&missing);
+    assert!(!life.turn().contains("start"));
+    let stored = life.stored().status.unwrap();
+    let waiting = stored.container_statuses[0]
+        .state
+        .clone()
+        .unwrap()
+        .waiting
+        .unwrap();
+    assert_eq!(
+        [waiting.reason, waiting.message],
+        ["FailedCreatePodSandBox", "why"]
+    );
+    life.send_conditions(&[]);
+    assert_eq!(life.turn(), "start a/0");
 }

@@ -347,8 +347,10 @@ pub struct PodRecord {
     pub last_pause: Option<Pause>,
     /// The content of its volumes may have changed since it was last written.
     pub files_due: bool,
-    /// Its namespace has a Pod Security level.
+    /// The servers say that it must not be a host process.
     pub needs_isolation: bool,
+    /// Why the servers say that no node can run it as its RuntimeClass asks.
+    pub missing_handler: Option<String>,
     /// Whether it is decided that it runs from its images, or as host processes.
     pub image_choice: ImageChoice,
     /// `None` for a pod without init containers, and until it is known whether the pod's [`sandbox`] is still there.
@@ -396,6 +398,7 @@ impl PodRecord {
     /// Stores a newer version of the pod.
     pub fn update(&mut self, mut pod: Pod) {
         self.needs_isolation = pod.status.as_ref().is_some_and(image_choice::needs_isolation);
+        self.missing_handler = pod.status.as_ref().and_then(starting::missing_handler);
         pod.status = self.pod.status.take();
         self.pod = pod;
         self.files_due = true;

@@ -57,6 +57,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         start_time: reported.start_time.map_or(now, WallTime::from),
         phase: phase(&reported),
         needs_isolation: needs_isolation(&reported),
+        missing_handler: super::starting::missing_handler(&reported),
         image_choice: ImageChoice::Open,
         first_runs: None,
         ending: None,

@@ -2,6 +2,8 @@
 //! missing, that is reported once, and the container waits.
 
 use bosun_host::WallTime;
+use bosun_proto::core_v1::PodStatus;
+use bosun_proto::pod_runtime::NO_RUNTIME_HANDLER;
 use bosun_runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
 use chrono::TimeDelta;
 
@@ -26,6 +28,15 @@ pub enum PathProblem {
     BadSubPath(String),
 }
 
+/// Why the server that has sent a pod says that the pod's RuntimeClass cannot be provided.
+pub(super) fn missing_handler(sent: &PodStatus) -> Option<String> {
+    let found = sent
+        .conditions
+        .iter()
+        .find(|condition| condition.r#type == NO_RUNTIME_HANDLER)?;
+    Some(found.message.clone())
+}
+
 /// Starts a container, or records why it cannot be started.
 pub(super) fn start(
     record: &mut PodRecord,
@@ -34,7 +45,7 @@ pub(super) fn start(
     now: WallTime,
     advance: &mut Advance,
 ) {
-    if !image_choice::may_start(record, index, node, advance) {
+    if lacks_handler(record, index, advance) || !image_choice::may_start(record, index, node, advance) {
         return;
     }
     if node.runs_image(&record.pod) {
@@ -103,6 +114,24 @@ pub(super) fn start(
             };
         }
     }
+}
+
+/// Blocks a container whose pod has not begun, and would not get the sandbox of its RuntimeClass.
+fn lacks_handler(record: &mut PodRecord, index: usize, advance: &mut Advance) -> bool {
+    let Some(message) = record.missing_handler.clone().filter(|_| !record.has_begun()) else {
+        return false;
+    };
+    let container = &mut record.containers[index];
+    let reason = "FailedCreatePodSandBox";
+    advance
+        .notes
+        .extend(refused(container, &message).map(|note| Note { reason, ..note }));
+    container.state = ContainerState::Blocked {
+        reason,
+        message,
+        retry_at: None,
+    };
+    true
 }
 
 /// What a container mounts from the node, unless it was checked. That includes exports of NFS servers: a pod can be deleted

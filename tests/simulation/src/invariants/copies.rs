@@ -41,7 +41,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     Ok(())
 }
 
-/// A StatefulSet creates a pod only when the one that had its name before has ended.
+/// A StatefulSet creates a pod only when the one that had its name before has ended. A Deployment with a claim does likewise.
 fn check_members(notes: &Notes) -> Result<(), String> {
     let mut members: BTreeMap<&str, Vec<&Life>> = BTreeMap::new();
     for life in &notes.lives {

@@ -7,7 +7,7 @@ use bosun_runtime::KILLED;
 use crate::evidence::{Evidence, Notes};
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
-    // Only the pods of StatefulSets have an init container, and it has no name as a member.
+    // Only the pods of StatefulSets and of the database have an init container, and it has no name as a member.
     let mut is_prepared: BTreeMap<&str, bool> = BTreeMap::new();
     for life in &notes.lives {
         let is_prepared = is_prepared.entry(&life.id.pod_uid).or_default();

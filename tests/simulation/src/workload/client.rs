@@ -170,6 +170,9 @@ impl Player {
             self.create(&manifests::stateful_set_with_claims("ledger", 2))
                 .await;
             self.create(&manifests::stateful_set("roster", 2)).await;
+            for object in manifests::database("books") {
+                self.create(&object).await;
+            }
         }
     }
 
@@ -367,12 +370,12 @@ impl Player {
         self.wish(&key, &json!({"spec": {"replicas": replicas}})).await;
     }
 
-    /// Gives the Deployment or the StatefulSet another template, or one that it had before.
+    /// Gives a Deployment or a StatefulSet another template, or one that it had before.
     async fn roll_out(&mut self, release: u64) {
-        let key = if self.below(3) == 0 {
-            Key::new(Kind::StatefulSet, "default", "ledger")
-        } else {
-            Key::new(Kind::Deployment, "default", "shop")
+        let key = match self.below(3) {
+            0 => Key::new(Kind::StatefulSet, "default", "ledger"),
+            1 => Key::new(Kind::Deployment, "default", "books"),
+            _ => Key::new(Kind::Deployment, "default", "shop"),
         };
         self.wish(&key, &manifests::release(release)).await;
     }

@@ -237,6 +237,19 @@ pub(super) fn deployment(name: &str, replicas: u64) -> Object {
     }))
 }
 
+/// A Deployment with one replica, and the claim to which it writes. Its pods all have one name as a member, so none may overlap.
+pub(super) fn database(name: &str) -> [Object; 2] {
+    let mut manifest = deployment(name, 1).to_json();
+    let template = &mut manifest["spec"]["template"];
+    *template = stateful_set_manifest(name, 1)["spec"]["template"].take();
+    mount_data(template);
+    template["spec"]["volumes"] = json!([{"name": DATA, "persistentVolumeClaim": {"claimName": name}}]);
+    template["spec"]["containers"][0]["env"] = json!([{"name": MEMBER, "value": name}]);
+    let mut claim = claim(None);
+    name.clone_into(&mut claim.metadata_mut().name);
+    [claim, object(manifest)]
+}
+
 /// A StatefulSet of such pods. They are paused when their lease expires.
 pub(super) fn stateful_set(name: &str, replicas: u64) -> Object {
     object(stateful_set_manifest(name, replicas))

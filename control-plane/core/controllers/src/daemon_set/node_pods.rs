@@ -44,7 +44,7 @@ pub(super) fn nodes_with_pods(
             by_node.entry(node.into()).or_default().push(pod);
         }
     }
-    let needs_isolation = pod_security::needs_isolation(snapshot, namespace);
+    let needs_isolation = pod_security::needs_isolation(snapshot, namespace, template.metadata.as_ref());
     let nothing = PodSpec::default();
     let spec = template.spec.as_deref().unwrap_or(&nothing);
     let need = ImageNeed::of(spec, needs_isolation);

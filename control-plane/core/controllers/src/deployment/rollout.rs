@@ -91,8 +91,12 @@ impl<'a> Rollout<'a> {
         conditions::follow_pause(self);
         let spec = spec(self.deployment);
         // Once the new pod exists beside the old one, stopping the old one may stop the only pod that works.
-        let has_new_pods = self.current.as_ref().is_some_and(|current| current.replicas() > 0);
-        let recreates = deployment::recreates(self.deployment) || (!has_new_pods && one_writer::is_needed(self.snapshot, self.deployment));
+        let has_new_pods = self
+            .current
+            .as_ref()
+            .is_some_and(|current| current.replicas() > 0);
+        let recreates = deployment::recreates(self.deployment)
+            || (!has_new_pods && one_writer::is_needed(self.snapshot, self.deployment));
         if spec.paused {
             scaling::scale(self);
             self.remove_old();

@@ -158,7 +158,7 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
     let mut template = context.spec.template.clone().unwrap_or_default();
     let namespace = &context.job.metadata().namespace;
     backups::complete(context.snapshot, namespace, &mut template);
-    let mut template = match pod_template::admit(context.snapshot, namespace, &template) {
+    let mut template = match pod_template::admit_for(context.snapshot, context.job.metadata(), &template) {
         Ok(template) => template,
         Err(reason) => return quota::refuse(context, draft, reason),
     };

@@ -20,6 +20,7 @@ use super::pod_requirements::PodRequirements;
 pub(crate) use affinity::NOT_SELECTED;
 pub use affinity::selects;
 pub(crate) use host_ports::{has_unused_ports, taken_port};
+pub(crate) use isolation::explain_policies;
 pub(crate) use resources::INSUFFICIENT;
 pub(crate) use taints::tolerates;
 
@@ -32,6 +33,7 @@ const LASTING: &[fn(&PodRequirements<'_>, &Node) -> Option<Objection>] = &[
     taints::explain,
     affinity::explain,
     isolation::explain,
+    isolation::explain_policies,
     images::explain,
     images::explain_loaded,
     readiness::explain_not_accepting_pods,

@@ -76,7 +76,17 @@ pub fn check_grant(
 
 /// Whether somebody may do everything, as the role cluster-admin allows it.
 pub fn holds_everything(snapshot: &Snapshot, subject: &Subject) -> bool {
-    excess(&default_roles::everything(), &rules_of(snapshot, subject, "")).is_none()
+    // Most callers lack even this one right, which is quick to find out.
+    let anything = AccessRequest {
+        verb: "*",
+        target: AccessTarget::Object(AccessedObject {
+            group: "*",
+            resource: "*",
+            ..AccessedObject::default()
+        }),
+    };
+    decide(snapshot, subject, &anything) != Verdict::Denied
+        && excess(&default_roles::everything(), &rules_of(snapshot, subject, "")).is_none()
 }
 
 /// Refuses writes by which somebody could register their own key for anybody, unless they may do everything anyway.

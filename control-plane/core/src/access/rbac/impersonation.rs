@@ -1,8 +1,10 @@
 //! Acting as somebody else, as `kubectl --as` does. Source of the rules: Kubernetes.
 
+use super::holds_everything;
 use super::{
     ANONYMOUS, AUTHENTICATED, AccessRequest, AccessTarget, AccessedObject, Subject, UNAUTHENTICATED, require,
 };
+use crate::access::confinement::check_account;
 use crate::kinds::service_account;
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
@@ -41,7 +43,12 @@ pub fn impersonate(
         require(snapshot, sender, &AccessRequest { verb, target })?;
     }
     let mut subject = match service_account::of_user(&wanted.user) {
-        Some((namespace, name)) => Subject::of_service_account(namespace, name),
+        Some((namespace, name)) => {
+            if !holds_everything(snapshot, sender) {
+                check_account(snapshot, namespace, name)?;
+            }
+            Subject::of_service_account(namespace, name)
+        }
         None => Subject {
             name: wanted.user.clone(),
             groups: Vec::new(),

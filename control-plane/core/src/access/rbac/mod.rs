@@ -10,6 +10,7 @@ mod denial;
 mod grant;
 mod held_roles;
 mod impersonation;
+mod limited_writer;
 mod policy_parameters;
 mod rule;
 
@@ -26,6 +27,7 @@ pub use denial::require;
 pub use grant::{check_grant, holds_everything};
 pub(crate) use held_roles::role_key;
 pub use impersonation::{Impersonation, impersonate};
+pub(crate) use limited_writer::limited_writer;
 
 use crate::kinds::service_account;
 

@@ -129,8 +129,13 @@ pub fn recreates(deployment: &Deployment) -> bool {
 
 /// Whether it or its template has the annotation `bosun.dev/shared-files`. Many charts can annotate only the template.
 pub fn shares_files(deployment: &Deployment) -> bool {
-    let of_template = spec(deployment).template.iter().flat_map(|template| &template.metadata);
-    let mut values = of_template.chain(&deployment.metadata).filter_map(|metadata| metadata.annotations.get(SHARED_FILES_ANNOTATION));
+    let of_template = spec(deployment)
+        .template
+        .iter()
+        .flat_map(|template| &template.metadata);
+    let mut values = of_template
+        .chain(&deployment.metadata)
+        .filter_map(|metadata| metadata.annotations.get(SHARED_FILES_ANNOTATION));
     values.any(|value| value == "true")
 }
 

@@ -57,7 +57,8 @@ pub fn written_claims(spec: &PodSpec) -> impl Iterator<Item = &str> {
         let claim = volume.volume_source.as_ref()?.persistent_volume_claim.as_ref()?;
         let containers = spec.init_containers.iter().chain(&spec.containers);
         let mut mounts = containers.flat_map(|container| &container.volume_mounts);
-        let is_written = !claim.read_only && mounts.any(|mount| mount.name == volume.name && !mount.read_only);
+        let is_written =
+            !claim.read_only && mounts.any(|mount| mount.name == volume.name && !mount.read_only);
         is_written.then_some(claim.claim_name.as_str())
     })
 }

@@ -36,7 +36,7 @@ const SE_LINUX_TYPES: [&str; 5] = [
 /// The allowed types of AppArmor and seccomp profiles.
 const PROFILE_TYPES: [&str; 2] = ["RuntimeDefault", "Localhost"];
 /// The annotations by which pods chose AppArmor profiles before there was a field. The container's name follows.
-const APP_ARMOR_ANNOTATION: &str = "container.apparmor.security.beta.kubernetes.io/";
+pub(crate) const APP_ARMOR_ANNOTATION: &str = "container.apparmor.security.beta.kubernetes.io/";
 
 pub(super) fn app_armor_profile(pod: &CheckedPod<'_>) -> Option<String> {
     let forbidden = |profile: Option<&AppArmorProfile>| {

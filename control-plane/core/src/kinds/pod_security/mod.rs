@@ -15,6 +15,7 @@ use std::fmt;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Namespace;
 
+pub(super) use baseline::APP_ARMOR_ANNOTATION;
 pub use controls::{Violation, violations};
 
 use crate::validation::check::Check;
@@ -23,10 +24,13 @@ use crate::validation::names;
 /// The release of Kubernetes whose rules these are.
 pub const RULES_RELEASE: &str = "v1.37";
 
+/// The label of a Namespace that names the enforced level.
+pub const ENFORCE_LABEL: &str = "pod-security.kubernetes.io/enforce";
+
 /// How much pods may do. Each level allows less than the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PodSecurityLevel {
-    /// Everything. The level of namespaces without a label.
+    /// Everything.
     Privileged,
     /// What pods usually do, but nothing that gives them power over their node.
     Baseline,
@@ -73,7 +77,7 @@ impl PodSecurityMode {
     /// The label that names the level.
     const fn label(self) -> &'static str {
         match self {
-            Self::Enforce => "pod-security.kubernetes.io/enforce",
+            Self::Enforce => ENFORCE_LABEL,
             Self::Warn => "pod-security.kubernetes.io/warn",
             Self::Audit => "pod-security.kubernetes.io/audit",
         }

@@ -102,7 +102,6 @@ const FORMS: &[(&str, Rule<str>)] = &[
     (".status.nominatedNodeName", names::dns_subdomain),
     (".status.podIP", address),
     (".status.podIPs.ip", address),
-    (".sysctls.name", sysctl_name),
 ];
 
 /// Objects, and the rules that need more than one of their fields.
@@ -169,19 +168,6 @@ fn repeated<'a>(values: impl Iterator<Item = &'a Value>) -> Option<String> {
     values
         .map(Value::to_string)
         .find(|value| !seen.insert(value.clone()))
-}
-
-fn sysctl_name(name: &str) -> Option<String> {
-    let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
-    let is_word = |word: &str| {
-        word.starts_with(is_plain)
-            && word.ends_with(is_plain)
-            && word
-                .chars()
-                .all(|letter| is_plain(letter) || "-_".contains(letter))
-    };
-    let is_valid = name.is_empty() || name.split(['.', '/']).all(is_word);
-    (!is_valid).then(|| format!("{} is no name such as net.ipv4.tcp_rmem", names::quoted(name)))
 }
 
 fn is_unset(value: &Value) -> bool {

@@ -4,6 +4,7 @@
 //! Ignoring a field silently is a defect, so every entry becomes a warning that names the field. A value that changes
 //! nothing, such as `seLinuxOptions: {}`, gets none: charts are full of them.
 
+pub(super) mod isolation;
 pub(super) mod processes;
 
 use bosun_proto::batch_v1::JobSpec;
@@ -11,7 +12,6 @@ use bosun_proto::core_v1::{
     AppArmorProfile, Container, EnvVarSource, PodSpec, PodTemplateSpec, SeLinuxOptions, Toleration, Volume,
     VolumeProjection,
 };
-use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS};
 use bosun_proto::sysctls;
 
 use super::{pod_warnings, tolerated};
@@ -76,15 +76,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
         path: "setHostnameAsFQDN",
         is_set: |spec| spec.set_hostname_as_fqdn == Some(true),
         effect: "is ignored: the hostname of a pod is its short name",
-    },
-    Field {
-        path: "runtimeClassName",
-        is_set: |spec| {
-            spec.runtime_class_name
-                .as_ref()
-                .is_some_and(|name| !["", IMAGE_CLASS, HOST_CLASS].contains(&name.as_str()))
-        },
-        effect: "is ignored by nodes, which know only bosun-image and bosun-host; a RuntimeClass only adds overhead and scheduling",
     },
     Field {
         path: "shareProcessNamespace",

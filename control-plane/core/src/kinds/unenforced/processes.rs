@@ -5,7 +5,7 @@ use bosun_proto::pod_runtime::HOST_CLASS;
 use bosun_proto::{Object, sysctls};
 
 use super::{Field, Warnings, containers};
-use crate::kinds;
+use crate::kinds::pod_spec_and_path;
 
 const ONLY_USERS: &str =
     "holds in a host process only for runAsUser, runAsGroup, runAsNonRoot, fsGroup and supplementalGroups";
@@ -123,17 +123,6 @@ pub fn process_warnings(object: &Object) -> Vec<String> {
 /// The same for a node with the runtime `mixed`, which does not ignore an image that is needed.
 pub fn mixed_warnings(object: &Object) -> Vec<String> {
     warnings(object, &[])
-}
-
-/// The spec of a pod, or of an object's pod template, and its path.
-pub fn pod_spec_and_path(object: &Object) -> Option<(&PodSpec, &'static str)> {
-    let of_template = kinds::template(object).and_then(|template| template.spec.as_deref());
-    Some(match object {
-        Object::Pod(pod) => (pod.spec.as_deref()?, "spec"),
-        Object::CronJob(_) => (of_template?, "spec.jobTemplate.spec.template.spec"),
-        Object::PodTemplate(_) => (of_template?, "template.spec"),
-        _ => (of_template?, "spec.template.spec"),
-    })
 }
 
 fn warnings(object: &Object, first: &[Field<PodSpec>]) -> Vec<String> {

@@ -21,7 +21,7 @@ fn pods_of_people_and_of_controllers_get_the_settings_of_their_class() {
             "vm, overhead: {cpu: '0.25'}, tolerations: [{key: vm, operator: Exists}]",
             Some(1),
         ),
-        ("unknown", Some(0)),
+        ("unknown", None),
         ("vm, overhead: {cpu: 1}", None),
         ("vm, nodeSelector: {pool: other}", None),
     ] {
@@ -55,11 +55,8 @@ fn pods_of_people_and_of_controllers_get_the_settings_of_their_class() {
             );
             let pod = pod.into();
             assert_eq!(kinds::create_warnings(&pod), [""; 0]);
-            assert!(
-                kinds::warnings(&pod)
-                    .concat()
-                    .contains("runtimeClassName is ignored by nodes")
-            );
+            let warnings = bosun_core::admission::warnings(&fixture.snapshot(), &pod);
+            assert!(warnings.concat().contains("no node has the handler \"kata\""));
         }
     }
 }

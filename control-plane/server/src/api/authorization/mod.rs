@@ -9,6 +9,7 @@ pub(crate) mod grpc_calls;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_core::access::confinement::LimitedCaller;
 use bosun_core::access::rbac::{AccessRequest, Subject, check_grant, require};
 use bosun_core::admission::Admitted;
 use bosun_core::refusal::Refusal;
@@ -86,8 +87,8 @@ impl Authorization {
         }
     }
 
-    /// Refuses a write that creates an object though the requester may only change it, or that would grant permissions that the
-    /// requester does not have.
+    /// Refuses a write that creates an object though the requester may only change it, that would grant permissions that the
+    /// requester does not have, or that reaches a privileged workload.
     pub(super) fn check_write(&self, snapshot: &Snapshot, admitted: Admitted) -> Result<Admitted, Refusal> {
         let Some(allowed) = &self.0 else {
             return Ok(admitted);
@@ -99,7 +100,16 @@ impl Authorization {
             require(snapshot, &allowed.subject, &AccessRequest { verb, ..request })?;
         }
         check_grant(snapshot, &allowed.subject, old, &admitted.object)?;
+        if let Some(caller) = self.limited_caller(snapshot) {
+            caller.check_writes(snapshot, &admitted.writes)?;
+        }
         Ok(admitted)
+    }
+
+    /// `None` if the requester has full control.
+    pub(super) fn limited_caller(&self, snapshot: &Snapshot) -> Option<LimitedCaller> {
+        let allowed = self.0.as_ref()?;
+        LimitedCaller::of(snapshot, &allowed.subject, allowed.requester.pod())
     }
 
     /// Whether the requester may see this object in the answer to a write that was carried out before.

@@ -1,6 +1,7 @@
 //! Tokens of ServiceAccounts: issues them, publishes their key, and tells other programs whose they are.
 
 use axum::response::Response;
+use bosun_core::access::confinement::check_account;
 use bosun_core::access::rbac::Subject;
 use bosun_core::access::{API_AUDIENCES, BoundObjects, SignedToken, issue_token, token_issuer};
 use bosun_core::refusal::Refusal;
@@ -62,6 +63,14 @@ impl Rest {
             return Err(Refusal::BadRequest(message.into()).into());
         };
         let snapshot = Freshness::MostRecent.snapshot(self.operations.replica()).await?;
+        if self
+            .operations
+            .authorization()
+            .limited_caller(&snapshot)
+            .is_some()
+        {
+            check_account(&snapshot, &account.namespace, &account.name)?;
+        }
         let spec = document.spec.get_or_insert_default();
         let claims = {
             let mut entropy = || self.host.entropy.next_u64();

@@ -56,7 +56,10 @@ pub(in crate::process) fn start_container(
     let confined = confine(shared, recovered, spec, &container, group);
     let mut plan = new_plan(spec, container, group);
     if let Err(problem) = confined {
-        let isolates = images.support.get().is_some_and(|support| support.missing_isolation.is_none());
+        let isolates = images
+            .support
+            .get()
+            .is_some_and(|support| support.missing_isolation.is_none());
         if isolates && recovered.cgroups.filters_devices() {
             return Err(problem.into());
         }

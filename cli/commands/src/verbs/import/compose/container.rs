@@ -66,10 +66,11 @@ pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String
 fn sysctls(service: &mut Service) -> Vec<Value> {
     let mut sysctls = Vec::new();
     for (name, value) in service.take::<BTreeMap<String, Value>>("sysctls") {
-        if !bosun_proto::sysctls::SAFE.contains(&name.as_str()) {
-            service.warn(&format!("nodes ignore the sysctl {name}; if the service needs it, set it in a privileged init container"));
+        if bosun_proto::sysctls::SAFE.contains(&name.as_str()) {
+            sysctls.push(json!({"name": name, "value": text_of(&value)}));
+        } else {
+            service.warn(&format!("nodes do not set the sysctl {name}; if the service needs it, set it in a privileged init container"));
         }
-        sysctls.push(json!({"name": name, "value": text_of(&value)}));
     }
     sysctls
 }

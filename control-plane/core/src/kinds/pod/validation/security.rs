@@ -24,7 +24,23 @@ pub(super) fn check_of_pod(check: &mut Check, security: &PodSecurityContext) {
     if let Some(policy) = &security.supplemental_groups_policy {
         check.one_of("supplementalGroupsPolicy", policy, &["Merge", "Strict"]);
     }
+    check.each("sysctls", &security.sysctls, |check, sysctl| {
+        check.text("name", sysctl_name(&sysctl.name));
+    });
     check_seccomp(check, security.seccomp_profile.as_ref());
+}
+
+fn sysctl_name(name: &str) -> Option<String> {
+    let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+    let is_word = |word: &str| {
+        word.starts_with(is_plain)
+            && word.ends_with(is_plain)
+            && word
+                .chars()
+                .all(|letter| is_plain(letter) || "-_".contains(letter))
+    };
+    let is_valid = name.is_empty() || name.split(['.', '/']).all(is_word);
+    (!is_valid).then(|| format!("{} is no name such as net.ipv4.tcp_rmem", names::quoted(name)))
 }
 
 pub(super) fn check_of_container(check: &mut Check, security: &SecurityContext) {

@@ -79,13 +79,13 @@ fn a_role_in_one_namespace_does_not_reach_the_host() {
     cluster.apply(of_owner);
     cluster.wait("pod/p", "condition=Ready");
     cluster.ok("create cronjob nightly --schedule @yearly -- id");
+    let settings = cluster.place.file(
+        "settings.yaml",
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}",
+    );
+    let settings = format!("apply -f {settings}");
     let label = "pod-security.kubernetes.io/enforce=privileged";
-    let requests = [
-        "run -- id",
-        "exec p -- id",
-        "create configmap settings --from-literal a=b",
-        "trigger cronjob/nightly",
-    ];
+    let requests = ["run -- id", "exec p -- id", &settings, "trigger cronjob/nightly"];
     for request in requests.into_iter().chain(["attach p", "port-forward p :80"]) {
         cluster
             .bosun(&format!("--context alice {request}"))

@@ -141,6 +141,7 @@ fn a_trial_that_cannot_begin_is_no_verdict() {
     let file = place.file("job.yaml", job("x", "true").to_string());
     let mut from_image = job("x", "true");
     from_image["spec"]["template"]["spec"]["containers"][0]["command"] = json!([]);
+    from_image["spec"]["template"]["spec"]["containers"][0]["image"] = json!("app");
     let from_image = place.file("image.yaml", from_image.to_string());
     for (words, expected) in [
         (format!("{from_image} --runtime process"), "without its image"),

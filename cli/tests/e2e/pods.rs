@@ -165,10 +165,7 @@ fn output_is_read_during_and_after_the_run() {
 fn what_cannot_start_says_why() {
     let cluster = Cluster::up();
     let mut silent = pod("silent", "");
-    silent["spec"]["containers"][0]
-        .as_object_mut()
-        .expect("a container")
-        .remove("command");
+    silent["spec"]["containers"][0] = json!({"name": "main", "image": "app"});
     let mut unknown = pod("unknown", "");
     unknown["spec"]["containers"][0]["command"] = json!(["no-such-program-here"]);
     let mut nowhere = pod("nowhere", "true");

@@ -23,7 +23,7 @@ pub const NO_POLICIES: &str = "node(s) couldn't enforce the pod's NetworkPolicy 
 
 /// All gaps of a pod or workload, for people.
 pub(crate) fn of(snapshot: &Snapshot, object: &Object) -> Vec<String> {
-    let Some((spec, _)) = kinds::pod_spec_and_path(object) else {
+    let Some((spec, _)) = kinds::pod_spec_and_path(object).filter(|_| kinds::may_run_pods(object)) else {
         return Vec::new();
     };
     let fields = kinds::missing_isolation(object).into_iter();

@@ -14,7 +14,6 @@ async fn a_job_is_made_of_raw_messages() {
     let server = TestServer::start().await;
     let container = Container {
         name: "main".into(),
-        image: "busybox".into(),
         command: vec!["true".into()],
         ..Container::default()
     };

@@ -127,6 +127,14 @@ pub(crate) async fn pod(server: &TestServer, agent: &mut Agent<'_>) -> String {
     agent.pod().await.metadata().name.clone()
 }
 
+/// The node of these tests does not isolate its pods.
+async fn let_alice_in_pods(server: &TestServer) {
+    invitations::give_role(server, "alice", "edit").await;
+    server
+        .label("default", "pod-security.kubernetes.io/enforce", "privileged")
+        .await;
+}
+
 #[tokio::test]
 async fn a_command_is_talked_to_over_channels_and_ends_with_a_status() {
     let server = TestServer::start().await;
@@ -302,7 +310,7 @@ async fn a_stream_ends_with_the_access_of_its_client() {
     let metadata = json!({"name": key.digest().to_string(), "ownerReferences": [owner]});
     let credential = json!({"apiVersion": "bosun.dev/v1", "kind": "Credential", "metadata": metadata});
     let credential = server.create(credential).await.key();
-    invitations::give_role(&server, "alice", "edit").await;
+    let_alice_in_pods(&server).await;
 
     let alice = invitations::host(&server, &key).await;
     let part = format!("{name}/portforward?ports=80");
@@ -329,7 +337,7 @@ async fn a_command_gets_no_more_input_after_the_right_to_it_has_ended() {
         stdin: true,
         ..DialogueStart::default()
     };
-    invitations::give_role(&server, "alice", "edit").await;
+    let_alice_in_pods(&server).await;
     let (client, said) = mpsc::channel(1);
     let start = DialogueInput {
         input: Some(Input::Start(start)),

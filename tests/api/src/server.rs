@@ -90,6 +90,17 @@ impl TestServer {
         written.expect("it is created").object
     }
 
+    pub(crate) async fn label(&self, namespace: &str, name: &str, value: &str) {
+        let key = bosun_proto::Key::new(Kind::Namespace, "", namespace);
+        let patch = json!({"metadata": {"labels": {name: value}}});
+        let patched = soon(
+            self.client
+                .patch(&key, bosun_client::PatchKind::Merge, &patch, false),
+        )
+        .await;
+        patched.expect("the namespace exists");
+    }
+
     pub(crate) async fn stop(self) {
         soon(self.server.stop()).await;
     }

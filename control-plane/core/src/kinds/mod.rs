@@ -99,7 +99,7 @@ pub mod validating_webhook_configuration;
 pub mod volume_attachment;
 
 pub use templates::pod_spec_and_path;
-pub(crate) use templates::{pod_metadata, template, template_mut};
+pub(crate) use templates::{may_run_pods, pod_metadata, template, template_mut};
 pub(crate) use unenforced::isolation::missing_isolation;
 pub use unenforced::processes::{mixed_warnings, process_warnings};
 

@@ -6,7 +6,7 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 
-use super::{cron_job, daemon_set, deployment, job, replica_set, replication_controller, stateful_set};
+use super::{cron_job, daemon_set, deployment, job, pod, replica_set, replication_controller, stateful_set};
 
 /// The template for pods in an object, if it has one.
 pub(crate) fn template(object: &Object) -> Option<&PodTemplateSpec> {
@@ -58,4 +58,13 @@ pub fn pod_spec_and_path(object: &Object) -> Option<(&PodSpec, &'static str)> {
 /// The metadata of an object's pod template, or the object's own if it has no template.
 pub(crate) fn pod_metadata(object: &Object) -> Option<&ObjectMeta> {
     template(object).map_or(Some(object.metadata()), |template| template.metadata.as_ref())
+}
+
+/// False for a pod or Job that has finished.
+pub(crate) fn may_run_pods(object: &Object) -> bool {
+    match object {
+        Object::Pod(found) => !pod::is_finished(found),
+        Object::Job(found) => job::outcome_of(found).is_none(),
+        _ => true,
+    }
 }

@@ -346,7 +346,7 @@ fn pods_with_other_conditions<'a>(change: &Change, snapshot: &'a Snapshot) -> Ve
     let [old, new] =
         [&change.old, &change.new].map(|object| object.as_ref().map(|object| &object.metadata().labels));
     let mut pods: Vec<&Arc<Pod>> = match change.key.kind {
-        Kind::Namespace if old == new => Vec::new(),
+        Kind::Namespace if old.is_none() || old == new => Vec::new(),
         Kind::Namespace => snapshot.all(Some(name)).collect(),
         _ => snapshot
             .all(None)

@@ -66,6 +66,10 @@ async fn replay(recording: &str, server: &TestServer) -> Vec<(String, Vec<Differ
             batch.extend(dry_runs.take(CONCURRENT_MAX - 1));
         }
         let found = join_all(batch.iter().map(|case| differences_in(case, server))).await;
+        if batch[0].name == "start: prepare Namespace judged" {
+            // Many cases change a pod that asks for a user namespace or an AppArmor profile. Kubernetes decides about those on the node.
+            server.label("judged", "bosun.dev/unenforced", "accept").await;
+        }
         results.extend(batch.into_iter().map(|case| case.name).zip(found));
     }
     results

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_client::{Client, Query};
+use bosun_core::kinds::pod_security::ENFORCE_LABEL;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind};
 use futures::FutureExt;
@@ -97,6 +98,13 @@ async fn let_in(operator: &Operator, name: &str) {
     operator
         .until_done(|client| async move { client.get(role).await })
         .await;
+    // Only nodes that run images isolate the person's pods.
+    if operator.shape().images.is_none() {
+        let label = serde_json::json!({"metadata": {"labels": {ENFORCE_LABEL: "privileged"}}});
+        operator
+            .merge(&Key::new(Kind::Namespace, "", "default"), &label)
+            .await;
+    }
     let user = operator.create(&manifests::user(name)).await;
     operator
         .create(&manifests::credential(name, &user.metadata().uid))

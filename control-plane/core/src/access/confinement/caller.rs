@@ -1,6 +1,6 @@
 //! What happens to the requests of a caller without full control: their writes are marked, and they reach no privileged workload.
 
-use bosun_proto::{Key, Kind, Object, Resource};
+use bosun_proto::{Key, Kind, Object};
 
 use super::{CONFINED, applies, has_same_pods, is_confined, is_marked, privilege, way_out};
 use crate::access::rbac::{Subject, holds_everything, limited_writer};
@@ -57,7 +57,7 @@ impl LimitedCaller {
             let old = snapshot.get(&key);
             check_bypass(snapshot, old, new)?;
             if !INPUTS.contains(&key.kind)
-                && key.kind != Kind::PersistentVolumeClaim
+                && !matches!(key.kind, Kind::PersistentVolumeClaim | Kind::Notification)
                 && kinds::pod_spec_and_path(new).is_none()
             {
                 continue;

@@ -47,9 +47,8 @@ pub(crate) fn check(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> 
         return Ok(());
     }
     let problem = if is_confined(new) {
-        why_privileged(snapshot, new).map(|why| {
-            format!("it {why}, but somebody without full control has written it (the annotation {CONFINED} says so)")
-        })
+        why_privileged(snapshot, new)
+            .map(|why| format!("it {why}, which needs an author with full control (it is marked {CONFINED})"))
     } else {
         let mut inputs = privilege::inputs(snapshot, new).into_iter();
         let marked = inputs.find(|key| snapshot.get(key).is_some_and(is_confined));

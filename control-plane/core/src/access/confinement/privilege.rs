@@ -10,9 +10,9 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::{enforced_level, labelled_level};
 use crate::access::rbac::{Subject, holds_everything};
-use crate::kinds::job::{self, step};
+use crate::kinds::job::step;
 use crate::kinds::pod_security::{PodSecurityLevel, violations};
-use crate::kinds::{self, cron_job, loaded_image, node, pod};
+use crate::kinds::{self, cron_job, loaded_image, node, notification, pod};
 use crate::pipelines::{RUN_JOBS_MAX, connected};
 use crate::state::Snapshot;
 
@@ -106,6 +106,10 @@ pub(super) fn inputs(snapshot: &Snapshot, object: &Object) -> BTreeSet<Key> {
 pub(super) fn reached_by(snapshot: &Snapshot, object: &Object) -> Option<(Key, String)> {
     let namespace = &object.metadata().namespace;
     let privileged = |found: &Object| Some((found.key(), why_privileged(snapshot, found)?));
+    if let Object::Notification(found) = object {
+        let receiver = Key::new(Kind::CronJob, namespace, &notification::spec(found).cron_job_name);
+        return privileged(snapshot.get(&receiver)?);
+    }
     let mut family = std::iter::once(object).chain(snapshot.controllers(object.metadata()));
     let of_family = family.find_map(|member| {
         let run = step::run_of(member.metadata()).filter(|_| member.kind() == Kind::Job);
@@ -132,7 +136,7 @@ pub(super) fn reached_by(snapshot: &Snapshot, object: &Object) -> Option<(Key, S
         .into_iter()
         .flat_map(|kind| snapshot.list(kind, Some(namespace)));
     let mut users = workloads
-        .filter(|found| may_run(found) && !super::is_confined(found))
+        .filter(|found| kinds::may_run_pods(found) && !super::is_confined(found))
         .filter(|found| {
             let inputs = inputs(snapshot, found);
             written.iter().any(|key| inputs.contains(key))
@@ -152,14 +156,6 @@ fn linked_steps(snapshot: &Snapshot, object: &Object) -> impl Iterator<Item = Ob
         steps.extend(others.map(|step| Object::from(step.clone())));
     }
     steps.into_iter()
-}
-
-fn may_run(object: &Object) -> bool {
-    match object {
-        Object::Pod(found) => !pod::is_finished(found),
-        Object::Job(found) => job::outcome_of(found).is_none(),
-        _ => true,
-    }
 }
 
 fn as_pod(object: &Object) -> Option<Pod> {

@@ -275,8 +275,8 @@ fn a_limited_caller_cannot_write_what_a_privileged_workload_runs() {
 fn a_privileged_workload_does_not_run_what_a_limited_caller_has_left() {
     let image = bosun_proto::images::loaded_key("default", "app").name;
     let loaded = format!(
-        "{{apiVersion: bosun.dev/v1, kind: LoadedImage, metadata: {{name: '{image}'}}, spec: {{image: 'docker.io/library/app:latest', \
-         sha256: {0}, digest: 'sha256:{0}', sizeBytes: 1}}}}",
+        "{{apiVersion: bosun.dev/v1, kind: LoadedImage, metadata: {{name: '{image}'}}, spec: {{\
+         sha256: {}, sizeBytes: 1}}}}",
         "a".repeat(64)
     );
     for (input, used) in [INPUTS[0], INPUTS[1], (&loaded, "")] {
@@ -306,6 +306,13 @@ fn a_limited_caller_passes_nothing_to_a_privileged_cron_job() {
         let refusal = write(&mut fixture, &annotated).expect_err(name);
         assert!(refusal.contains("host process"), "{refusal}");
     }
+    let notification =
+        "{apiVersion: bosun.dev/v1, kind: Notification, metadata: {name: n}, spec: {cronJobName: second}}";
+    assert!(
+        write(&mut fixture, notification)
+            .unwrap_err()
+            .contains("host process")
+    );
     fixture.advance(60);
     fixture.settle();
     let pods = fixture.pods();

@@ -152,8 +152,8 @@ fn a_pod_with_a_security_level_says_which_nodes_it_needs() {
     );
     add_pod(&mut fixture, "p", "1", "");
     fixture.settle();
-    let message = "0/1 nodes are available: 1 node(s) did not isolate pods (the namespace's label \
-                   pod-security.kubernetes.io/enforce needs Docker, containerd with CNI, or --runtime builtin or mixed as root).";
+    let message = "0/1 nodes are available: 1 node(s) did not isolate pods (that needs an agent that runs as root without --runtime \
+                   process, and CNI with containerd; the namespace's label pod-security.kubernetes.io/enforce=privileged allows any node).";
     assert_eq!(why_not(&fixture, "p"), message);
 }
 

@@ -185,6 +185,13 @@ impl Runtime for PlayedRuntime {
         })
     }
 
+    async fn pod_isolation(&self, _: Option<bosun_runtime::PodBridge>) -> bosun_runtime::PodIsolation {
+        bosun_runtime::PodIsolation {
+            is_isolated: self.images.is_some(),
+            ..Default::default()
+        }
+    }
+
     async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
         let is_first = self.prepared.lock().is_empty();
         sleep(if is_first { PULL } else { PULL / 10 }).await;

@@ -165,7 +165,7 @@ fn settings_without_an_effect_get_a_warning() {
         ("healthcheck: {interval: 5s}", "healthcheck.interval is left out"),
         (
             "sysctls: {net.ipv4.ip_forward: '1'}",
-            "ignore the sysctl net.ipv4.ip_forward",
+            "do not set the sysctl net.ipv4.ip_forward",
         ),
     ] {
         let warnings = import(&format!("a: {{image: x, {keys}}}")).warnings;

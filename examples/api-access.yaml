@@ -1,8 +1,7 @@
 # A chore that uses the API of its own cluster: kubectl in a Job, with a ServiceAccount that may do only this.
 #
 # Watch for: `bosun logs job/clean-up --all` lists the pods, the Job's own among them, and then says which failed pods were deleted.
-# Nothing in the pod says where the server is or who the program is: that follows from serviceAccountName. On nodes with host processes,
-# kubectl has to be installed.
+# Nothing in the pod says where the server is or who the program is: that follows from serviceAccountName.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

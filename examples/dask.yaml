@@ -1,6 +1,6 @@
 # Counts primes with Dask on three nodes. The pods start together or not at all, and all start again if one is lost.
 # Each pod runs a worker. The first also runs Dask's scheduler, which the others find by its name, dask-0.dask.
-# Nodes with host processes need `pip install "dask[distributed]"`. Dask runs the code of anyone who reaches its ports.
+# Dask runs the code of anyone who reaches its ports.
 #
 #   bosun apply -f examples/dask.yaml
 #   bosun logs job/dask --all-pods

@@ -1,5 +1,5 @@
 # Traefik as the ingress controller, on port 80 of every node, with an Ingress for examples/service.yaml. Apply it in the
-# namespace default. As host processes, it needs the program traefik in /usr/local/bin of the nodes.
+# namespace default.
 #
 # Watch for: `curl -H 'Host: web.example' http://NODE` is answered by the Deployment web, and `bosun get ingress` shows the nodes.
 apiVersion: v1

@@ -20,6 +20,12 @@ impl Cluster {
         cluster
     }
 
+    pub(crate) fn of_runtime(runtime: &str) -> Self {
+        let mut cluster = Self::not_started();
+        cluster.start_with(&format!("--runtime {runtime}"));
+        cluster
+    }
+
     /// A cluster with a pod that waits, called `p`.
     pub(crate) fn with_pod() -> Self {
         let cluster = Self::up();

@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
+use bosun_images_testing::TestImage;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -91,7 +92,10 @@ fn a_backslash_is_part_of_a_name_and_a_named_pipe_does_not_become_a_file() {
 
 #[test]
 fn a_claim_is_reached_after_its_pod_has_ended_and_within_limits() {
+    needs::root();
     let cluster = with_claim("echo rows >/mnt/dump");
+    let image = TestImage::busybox().docker_archive("busybox:1.37");
+    cluster.ok(&format!("image load {}", cluster.place.file("image.tar", image)));
     cluster.wait_field("pod/writer", ".status.phase", "Succeeded");
     let here = text(&cluster.place.path(""));
     cluster

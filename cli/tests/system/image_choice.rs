@@ -24,7 +24,7 @@ fn a_missing_program_comes_from_the_image_whose_pull_shows_progress() {
     manifest["spec"]["template"]["spec"]["containers"] =
         json!([{"name": "main", "image": "app", "command": ["only-in-image"]}]);
     let mut cluster = Cluster::not_started();
-    cluster.start_with(&format!("--registry-mirror {}", registry.url()));
+    cluster.start_with(&format!("--runtime mixed --registry-mirror {}", registry.url()));
     registry.hold_layers();
     let mut run = place.start(&format!(
         "run --server {} {}",
@@ -60,7 +60,7 @@ fn args_go_to_the_entrypoint_if_the_image_has_one() {
     );
     registry.push("library/cleared:latest", &TestImage::busybox().entrypoint(&[""]));
     let mut cluster = Cluster::not_started();
-    cluster.start_with(&format!("--registry-mirror {}", registry.url()));
+    cluster.start_with(&format!("--runtime mixed --registry-mirror {}", registry.url()));
     let container = |image| json!({"name": "main", "image": image, "args": ["echo", "a"]});
     for (image, output, reason) in [
         ("tool", "got echo a", "NoCommand"),
@@ -91,7 +91,7 @@ fn args_go_to_the_entrypoint_if_the_image_has_one() {
 fn a_loaded_image_is_used_although_the_node_has_the_program() {
     needs::root();
     let place = TestDirectory::new();
-    let cluster = Cluster::up();
+    let cluster = Cluster::of_runtime("mixed");
     let archive = place.file(
         "app.tar",
         TestImage::busybox()

@@ -53,6 +53,7 @@ impl SmallNode {
     fn run(&self, name: &str, script: &str) {
         let mut pod = pod(name, &format!("trap 'exit 0' TERM; {script}; {WAIT}"));
         pod["metadata"]["annotations"] = json!({"bosun.dev/on-node-loss": "wait"});
+        pod["spec"]["containers"][0]["image"] = json!("busybox");
         pod["spec"]["volumes"] = json!([{"name": "v", "emptyDir": {}}]);
         pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/volume"}]);
         self.cluster.apply(pod);

@@ -13,7 +13,7 @@ batch, core, apps = client.BatchV1Api(api), client.CoreV1Api(api), client.AppsV1
 
 
 def template(restart, *command):
-    container = client.V1Container(name="c", image="busybox", command=list(command))
+    container = client.V1Container(name="c", command=list(command))
     spec = client.V1PodSpec(containers=[container], restart_policy=restart, termination_grace_period_seconds=1)
     return client.V1PodTemplateSpec(metadata=client.V1ObjectMeta(labels={"app": "web"}), spec=spec)
 

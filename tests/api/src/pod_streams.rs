@@ -301,6 +301,7 @@ async fn ports_have_two_channels_each_that_begin_with_their_number() {
 #[tokio::test]
 async fn a_stream_ends_with_the_access_of_its_client() {
     let server = invitations::server().await;
+    let_alice_in_pods(&server).await;
     let (mut agent, _) = Agent::start(&server).await;
     let name = pod(&server, &mut agent).await;
     let user = json!({"apiVersion": "bosun.dev/v1", "kind": "User", "metadata": {"name": "alice"}});
@@ -310,7 +311,6 @@ async fn a_stream_ends_with_the_access_of_its_client() {
     let metadata = json!({"name": key.digest().to_string(), "ownerReferences": [owner]});
     let credential = json!({"apiVersion": "bosun.dev/v1", "kind": "Credential", "metadata": metadata});
     let credential = server.create(credential).await.key();
-    let_alice_in_pods(&server).await;
 
     let alice = invitations::host(&server, &key).await;
     let part = format!("{name}/portforward?ports=80");
@@ -330,6 +330,7 @@ async fn a_stream_ends_with_the_access_of_its_client() {
 #[tokio::test]
 async fn a_command_gets_no_more_input_after_the_right_to_it_has_ended() {
     let server = invitations::server().await;
+    let_alice_in_pods(&server).await;
     let (mut agent, _) = Agent::start(&server).await;
     let start = DialogueStart {
         pod: pod(&server, &mut agent).await,
@@ -337,7 +338,6 @@ async fn a_command_gets_no_more_input_after_the_right_to_it_has_ended() {
         stdin: true,
         ..DialogueStart::default()
     };
-    let_alice_in_pods(&server).await;
     let (client, said) = mpsc::channel(1);
     let start = DialogueInput {
         input: Some(Input::Start(start)),

@@ -48,7 +48,8 @@ struct Kubectl {
 impl Kubectl {
     fn with_cluster() -> Self {
         let program = program();
-        let cluster = Cluster::up();
+        // kubectl demands an image for each pod, and these tests have no registry.
+        let cluster = Cluster::of_runtime("process");
         let config = cluster.place.file("kubeconfig", cluster.ok("kubeconfig"));
         Self {
             program,

@@ -203,7 +203,7 @@ fn kubectl_follows_a_pod_to_its_end() {
 fn kubectl_works_in_a_pod() {
     needs::container_namespaces();
     let program = program();
-    let cluster = Cluster::up();
+    let cluster = Cluster::of_runtime("process");
     let program = program.to_string_lossy();
     let example =
         include_str!("../../../../examples/api-access.yaml").replace("[kubectl,", &format!("[{program},"));

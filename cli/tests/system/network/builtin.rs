@@ -20,7 +20,7 @@ const WITHOUT_BRIDGE_FILTER: &str = "echo 0 >/proc/sys/net/bridge/bridge-nf-call
 const RESOLVER: &str = "echo nameserver 192.0.2.10 >/etc/resolv.conf";
 
 /// Starts a registry with `busybox:lab`, which ends with the test program. Returns the option for it.
-fn mirror(machine: &Machine) -> String {
+pub(super) fn mirror(machine: &Machine) -> String {
     static BUSYBOX: OnceLock<TestImage> = OnceLock::new();
     let registry = Box::leak(Box::new(machine.within(Registry::start)));
     registry.push("library/busybox:lab", BUSYBOX.get_or_init(TestImage::busybox));

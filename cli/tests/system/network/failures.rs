@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bosun_machines::{Lab, under_load, web_deployment, web_server};
 
+use crate::network::builtin::mirror;
 use crate::network::lab;
 
 /// Host processes, with the Deployment and the Service `web`. Also returns the address of the Service.
@@ -313,9 +314,11 @@ fn a_laptop_needs_no_root_and_keeps_its_routes() {
     let lab = lab(&[]);
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/service.yaml");
     // Another user may not enter the directory of this file.
-    lab.hub.run(&format!("cp {example} /run; mkdir -m 777 /run/home"));
+    lab.hub.run(&format!(
+        "sed 's/image: busybox/&:lab/' {example} >/run/service.yaml; mkdir -m 777 /run/home"
+    ));
+    let run = format!("bosun run {} /run/service.yaml", mirror(&lab.hub));
     for user in [0, 65534] {
-        let run = "bosun run /run/service.yaml";
         let output = lab.hub.run(&format!(
             "HOME=/run/home setpriv --reuid {user} --regid {user} --clear-groups {run}"
         ));

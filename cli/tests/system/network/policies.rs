@@ -1,5 +1,7 @@
 //! NetworkPolicies.
 
+use bosun_machines::web_server;
+
 use crate::network::{CONTAINERD, DOCKER, PROCESS, Team};
 
 pub(super) fn policy(team: &Team, spec: &str) {
@@ -83,10 +85,19 @@ fn the_first_packet_of_a_pod_meets_its_policy() {
 }
 
 #[test]
-fn a_policy_says_where_it_is_not_enforced() {
+fn a_pod_waits_for_its_policy_unless_less_is_accepted() {
     let team = Team::new();
     policy(&team, "podSelector: {}");
-    team.pods(&[("a", PROCESS)], "");
+    let spec = format!("spec: {{nodeName: node-{PROCESS}, {}}}", web_server(team.port));
+    team.apply("v1", "Pod", "a", &spec);
+    let advice = "bosun.dev/unenforced=accept";
+    team.lab.hub.until(&format!(
+        "bosun -n {} describe pod a | grep {advice}",
+        team.namespace
+    ));
+    assert_eq!(team.field("pod/a", ".status.phase"), "Pending");
+    team.bosun(&format!("label namespace {} {advice}", team.namespace));
+    team.bosun("wait --for condition=Ready --timeout 90s pod/a");
     team.lab.hub.until(&format!(
         "bosun -n {} describe networkpolicy policy | grep 'NotEnforced.*node-0'",
         team.namespace

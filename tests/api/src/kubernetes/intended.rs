@@ -253,6 +253,7 @@ const DEFECTS: &[&str] = &[
     "Object | apply: image: ",
     // Accepted without a warning, or with one for the older field.
     "Decision | subresources: status *| 422 Invalid",
+    r#"Decision | create: Pod *seccompProfile.localhostProfile = """#,
     // Refused.
     "Decision | update: *volumeClaimTemplate.metadata = {}",
     "Decision | tables: * as v1beta1 PartialObjectMetadata",

@@ -126,7 +126,6 @@ impl Work {
             "terminationGracePeriodSeconds": 1,
             "containers": [{
                 "name": "main",
-                "image": "busybox",
                 "command": ["sh", "-c", script],
                 "env": [
                     field("POD", "metadata.name"),

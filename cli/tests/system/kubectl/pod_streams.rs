@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::program;
 use crate::cluster::Cluster;
-use crate::manifests::pod;
+use crate::manifests::{WAIT, pod};
 use crate::program::{Program, finish, text};
 
 /// kubectl with these words, against a cluster that it knows only by its address.
@@ -27,7 +27,9 @@ fn command(program: &OsStr, cluster: &Cluster, words: &[&str]) -> Command {
 #[test]
 fn kubectl_runs_commands_copies_files_and_attaches() {
     let program = program();
-    let cluster = Cluster::with_pod();
+    let cluster = Cluster::of_runtime("process");
+    cluster.apply(pod("p", WAIT));
+    cluster.wait("pod/p", "condition=Ready");
     let run = |words: &[&str], input: &[u8]| {
         let mut command = command(&program, &cluster, words);
         command

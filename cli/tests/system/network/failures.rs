@@ -315,12 +315,12 @@ fn a_laptop_needs_no_root_and_keeps_its_routes() {
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/service.yaml");
     // Another user may not enter the directory of this file.
     lab.hub.run(&format!(
-        "sed 's/image: busybox/&:lab/' {example} >/run/service.yaml; mkdir -m 777 /run/home"
+        "sed 's/image: busybox/&:lab/' {example} >/run/service.yaml; mkdir -m 777 /run/home-0 /run/home-65534"
     ));
     let run = format!("bosun run {} /run/service.yaml", mirror(&lab.hub));
     for user in [0, 65534] {
         let output = lab.hub.run(&format!(
-            "HOME=/run/home setpriv --reuid {user} --regid {user} --clear-groups {run}"
+            "HOME=/run/home-{user} setpriv --reuid {user} --regid {user} --clear-groups {run}"
         ));
         assert!(output.contains("hello from web-"), "{output}");
     }

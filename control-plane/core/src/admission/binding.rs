@@ -50,10 +50,8 @@ pub fn bind(
         return refuse("it waits until all of spec.schedulingGates are taken away".into());
     }
     let stored_node = snapshot.find::<Node>("", node);
-    let need = ImageNeed::of(
-        spec,
-        needs_isolation(snapshot, &key.namespace, stored.metadata.as_ref()),
-    );
+    let is_isolated = needs_isolation(snapshot, &key.namespace, stored.metadata.as_ref());
+    let need = ImageNeed::of(spec, is_isolated);
     let target = stored_node.map(AsRef::as_ref);
     if let Some(obstacle) =
         isolation_obstacle(snapshot, stored, need, target).or_else(|| rehearsal::obstacle(snapshot, stored))

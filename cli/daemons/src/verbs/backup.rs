@@ -84,7 +84,7 @@ fn existing_key_file(context: &CommandContext, backup: &Path) -> Result<PathBuf>
     if BackupKey::read(&*context.host.disk, &key_file)?.is_none() {
         let message = format!(
             "cannot write {}, because no file is named for its key. Add --key KEYFILE, in another place than the backup: anybody who \
-             has both controls the cluster. A new KEYFILE is created. After `bosun cluster init`, use --key {}",
+             has both controls the cluster. If KEYFILE does not exist, it is created. After `bosun cluster init`, use --key {}",
             backup.display(),
             daily_backups::KEY_FILE
         );

@@ -48,7 +48,7 @@ pub(crate) fn check(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> 
     }
     let problem = if is_confined(new) {
         why_privileged(snapshot, new)
-            .map(|why| format!("it {why}, which needs an author with full control (it is marked {CONFINED})"))
+            .map(|why| format!("it {why}, which needs full control, and its author lacks that (annotation {CONFINED}); give it an image and no such privileges"))
     } else {
         let mut inputs = privilege::inputs(snapshot, new).into_iter();
         let marked = inputs.find(|key| snapshot.get(key).is_some_and(is_confined));
@@ -60,7 +60,7 @@ pub(crate) fn check(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> 
     problem.map_or(Ok(()), |problem| {
         Err(Refusal::Forbidden(
             new.key(),
-            format!("{problem}; {}", way_out(namespace)),
+            format!("{problem}, or {}", way_out(namespace)),
         ))
     })
 }

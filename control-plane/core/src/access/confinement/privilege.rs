@@ -45,6 +45,9 @@ pub(crate) fn why_privileged(snapshot: &Snapshot, object: &Object) -> Option<Str
     {
         return None;
     }
+    if ImageNeed::of_spec(spec).is_for_host() {
+        return Some("runs as a host process, without an image".to_owned());
+    }
     let metadata = kinds::pod_metadata(object);
     let annotations = metadata
         .map(|metadata| metadata.annotations.clone())
@@ -58,9 +61,6 @@ pub(crate) fn why_privileged(snapshot: &Snapshot, object: &Object) -> Option<Str
             "exceeds the Pod Security level baseline: {}",
             excess.join(", ")
         ));
-    }
-    if ImageNeed::of_spec(spec).is_for_host() {
-        return Some("runs as a host process, without an image".to_owned());
     }
     let need = ImageNeed::of(
         spec,

@@ -12,6 +12,8 @@ use crate::kinds::{pod_metadata, pod_spec_and_path};
 const NO_APP_ARMOR: &str = "nodes load no AppArmor profile by name";
 const NO_SE_LINUX: &str = "nodes set no SELinux labels";
 const ONLY_IMAGES: &str = "a host process cannot be confined in this way, so the pod needs an image";
+const SET_SYSCTLS: &str =
+    "the sysctls that the Pod Security level baseline allows, and no net.* with hostNetwork";
 /// The SELinux type of privileged containers.
 const UNCONFINED_TYPE: &str = "spc_t";
 
@@ -47,15 +49,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
                 .any(|context| context.supplemental_groups_policy.as_deref() == Some("Strict"))
         },
         effect: "containers keep the groups that their image gives their user",
-    },
-    Field {
-        path: "securityContext.sysctls",
-        is_set: |spec| {
-            sysctls::of(spec)
-                .iter()
-                .any(|sysctl| sysctls::enforced_name(spec, sysctl).is_none())
-        },
-        effect: "nodes set only the sysctls that the Pod Security level baseline allows, and no net.* with hostNetwork",
     },
 ];
 
@@ -146,6 +139,13 @@ pub(crate) fn missing_isolation(object: &Object) -> Vec<FieldError> {
     };
     let is_on_host = ImageNeed::of_spec(spec).is_for_host();
     let mut missing: Vec<FieldError> = errors(IN_PODS, spec, path).collect();
+    let unset = sysctls::of(spec)
+        .iter()
+        .filter(|sysctl| sysctls::enforced_name(spec, sysctl).is_none());
+    missing.extend(unset.map(|sysctl| {
+        let why = format!("nodes do not set {}, but only {SET_SYSCTLS}", sysctl.name);
+        FieldError::forbidden(format!("{path}.securityContext.sysctls"), why)
+    }));
     missing.extend(errors(IN_HOST_PODS, spec, path).filter(|_| is_on_host));
     for (container, path) in containers(spec, path) {
         missing.extend(errors(IN_CONTAINERS, container, &path));

@@ -282,6 +282,8 @@ fn a_privileged_workload_does_not_run_what_a_limited_caller_has_left() {
     for (input, used) in [INPUTS[0], INPUTS[1], (&loaded, "")] {
         let mut fixture = cluster();
         write(&mut fixture, input).unwrap();
+        // The second write changes nothing but the mark.
+        write(&mut fixture, input).unwrap();
         fixture.apply(&workload("Job", "plain", &format!("{used}{PLAIN}")));
         let privileged = workload("Job", "j", &format!("{used}{}", PRIVILEGED[2]));
         let refusal = fixture.try_apply(&privileged).expect_err(input);
@@ -392,4 +394,16 @@ fn a_limited_caller_cannot_lift_the_rules() {
     label(&mut fixture, LABEL);
     write(&mut fixture, &namespace("privileged, a: b")).unwrap();
     write(&mut fixture, revision).unwrap();
+}
+
+#[test]
+fn a_privileged_template_cannot_get_the_mark() {
+    let mut fixture = cluster();
+    let manifest = workload("Deployment", "a", ON_HOST);
+    fixture.apply(&manifest);
+    let marked = manifest.replace(
+        "{metadata: {",
+        "{metadata: {annotations: {bosun.dev/confined: 'true'}, ",
+    );
+    assert!(fixture.try_apply(&marked).unwrap_err().contains(LABEL));
 }

@@ -1,6 +1,7 @@
 //! A Deployment with one replica never has two pods on its ReadWriteOnce claim.
 
 use bosun_core::kinds::pod;
+use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::core_v1::Node;
 use bosun_proto::{Key, Kind, Resource};
 
@@ -83,6 +84,21 @@ fn the_old_pod_ends_before_the_new_one_starts() {
         let new = writers(&mut fixture);
         assert!(new.len() == 1 && new != old, "change {number}");
     }
+}
+
+#[test]
+fn a_new_deployment_waits_for_the_pod_that_a_deleted_one_has_left() {
+    let mut fixture = running(DATABASE, "ReadWriteOnce");
+    let old = writers(&mut fixture);
+    let set = fixture.pods()[0].metadata().owner_references[0].name.clone();
+    fixture.update::<ReplicaSet>(&set, |set| {
+        set.metadata_mut().finalizers.push("example.com/hold".into());
+    });
+    fixture.delete(&Key::new(Kind::Deployment, "default", "db"), None);
+    fixture.settle();
+    fixture.apply(&DATABASE.replace("db:1", "db:2"));
+    assert_eq!(writers(&mut fixture), old);
+    assert_eq!(fixture.pods().len(), 2);
 }
 
 #[test]

@@ -98,8 +98,11 @@ async fn let_in(operator: &Operator, name: &str) {
     operator
         .until_done(|client| async move { client.get(role).await })
         .await;
-    // Only nodes that run images isolate the person's pods.
-    if operator.shape().images.is_none() {
+    // Other nodes may run the operator's pods on the host, and the person's pods share a claim with those.
+    if !matches!(
+        operator.shape().images,
+        Some(bosun_runtime::BuiltinImages::ByDefault)
+    ) {
         let label = serde_json::json!({"metadata": {"labels": {ENFORCE_LABEL: "privileged"}}});
         operator
             .merge(&Key::new(Kind::Namespace, "", "default"), &label)

@@ -32,100 +32,103 @@ pub(crate) fn placed(fixture: &mut Fixture) -> usize {
         .count()
 }
 
+const VOLUME: &str = "volumes: [{name: v, emptyDir: {}}], ";
+/// Fields of a pod and of its container, and whether they are refused.
+const FIELDS: &[(&str, &str, bool)] = &[
+    ("hostUsers: false, ", "image: a", true),
+    ("hostUsers: true, ", "image: a", false),
+    (
+        "securityContext: {appArmorProfile: {type: Localhost, localhostProfile: p}}, ",
+        "image: a",
+        true,
+    ),
+    (
+        "",
+        "image: a, securityContext: {appArmorProfile: {type: Localhost, localhostProfile: p}}",
+        true,
+    ),
+    (
+        "",
+        "image: a, securityContext: {appArmorProfile: {type: Unconfined}}",
+        false,
+    ),
+    (
+        "securityContext: {seLinuxOptions: {level: 's0:c1'}}, ",
+        "image: a",
+        true,
+    ),
+    (
+        "",
+        "image: a, securityContext: {seLinuxOptions: {level: 's0:c1'}}",
+        true,
+    ),
+    (
+        "",
+        "image: a, securityContext: {seLinuxOptions: {level: s0, type: spc_t}}",
+        false,
+    ),
+    ("securityContext: {seLinuxOptions: {}}, ", "image: a", false),
+    (
+        "securityContext: {supplementalGroupsPolicy: Strict}, ",
+        "image: a",
+        true,
+    ),
+    (
+        "securityContext: {sysctls: [{name: kernel.msgmax, value: '1'}]}, ",
+        "image: a",
+        true,
+    ),
+    (
+        "securityContext: {sysctls: [{name: kernel.shm_rmid_forced, value: '1'}]}, ",
+        "image: a",
+        false,
+    ),
+    (
+        VOLUME,
+        "image: a, volumeMounts: [{name: v, mountPath: /v, readOnly: true, recursiveReadOnly: Enabled}]",
+        true,
+    ),
+    (
+        VOLUME,
+        "image: a, volumeMounts: [{name: v, mountPath: /v, readOnly: true, recursiveReadOnly: IfPossible}]",
+        false,
+    ),
+    (
+        "",
+        "image: a, securityContext: {readOnlyRootFilesystem: true}",
+        false,
+    ),
+    (
+        "",
+        "command: [a], securityContext: {readOnlyRootFilesystem: true}",
+        true,
+    ),
+    (
+        "",
+        "command: [a], securityContext: {allowPrivilegeEscalation: false}",
+        true,
+    ),
+    (
+        "runtimeClassName: bosun-host, ",
+        "image: a, securityContext: {capabilities: {drop: [ALL]}}",
+        true,
+    ),
+    (
+        "securityContext: {seccompProfile: {type: RuntimeDefault}}, ",
+        "command: [a]",
+        true,
+    ),
+    ("initContainers: [{name: i, command: [a]}], ", "image: a", true),
+    (
+        "runtimeClassName: bosun-host, initContainers: [{name: i, command: [a]}], ",
+        "image: a",
+        false,
+    ),
+];
+
 #[test]
 fn a_field_that_asks_for_isolation_in_vain_is_refused_unless_the_namespace_accepts_that() {
-    let mount = "volumes: [{name: v, emptyDir: {}}], ";
-    for (of_pod, of_container, is_refused) in [
-        ("hostUsers: false, ", "image: a", true),
-        ("hostUsers: true, ", "image: a", false),
-        (
-            "securityContext: {appArmorProfile: {type: Localhost, localhostProfile: p}}, ",
-            "image: a",
-            true,
-        ),
-        (
-            "",
-            "image: a, securityContext: {appArmorProfile: {type: Localhost, localhostProfile: p}}",
-            true,
-        ),
-        (
-            "",
-            "image: a, securityContext: {appArmorProfile: {type: Unconfined}}",
-            false,
-        ),
-        (
-            "securityContext: {seLinuxOptions: {level: 's0:c1'}}, ",
-            "image: a",
-            true,
-        ),
-        (
-            "",
-            "image: a, securityContext: {seLinuxOptions: {level: 's0:c1'}}",
-            true,
-        ),
-        (
-            "",
-            "image: a, securityContext: {seLinuxOptions: {level: s0, type: spc_t}}",
-            false,
-        ),
-        ("securityContext: {seLinuxOptions: {}}, ", "image: a", false),
-        (
-            "securityContext: {supplementalGroupsPolicy: Strict}, ",
-            "image: a",
-            true,
-        ),
-        (
-            "securityContext: {sysctls: [{name: kernel.msgmax, value: '1'}]}, ",
-            "image: a",
-            true,
-        ),
-        (
-            "securityContext: {sysctls: [{name: kernel.shm_rmid_forced, value: '1'}]}, ",
-            "image: a",
-            false,
-        ),
-        (
-            mount,
-            "image: a, volumeMounts: [{name: v, mountPath: /v, readOnly: true, recursiveReadOnly: Enabled}]",
-            true,
-        ),
-        (
-            mount,
-            "image: a, volumeMounts: [{name: v, mountPath: /v, readOnly: true, recursiveReadOnly: IfPossible}]",
-            false,
-        ),
-        (
-            "",
-            "image: a, securityContext: {readOnlyRootFilesystem: true}",
-            false,
-        ),
-        (
-            "",
-            "command: [a], securityContext: {readOnlyRootFilesystem: true}",
-            true,
-        ),
-        (
-            "",
-            "command: [a], securityContext: {allowPrivilegeEscalation: false}",
-            true,
-        ),
-        (
-            "runtimeClassName: bosun-host, ",
-            "image: a, securityContext: {capabilities: {drop: [ALL]}}",
-            true,
-        ),
-        (
-            "securityContext: {seccompProfile: {type: RuntimeDefault}}, ",
-            "command: [a]",
-            true,
-        ),
-        ("initContainers: [{name: i, command: [a]}], ", "image: a", true),
-        (
-            "runtimeClassName: bosun-host, initContainers: [{name: i, command: [a]}], ",
-            "image: a",
-            false,
-        ),
-    ] {
+    for &(of_pod, of_container, is_refused) in FIELDS {
         for kind in ["Pod", "CronJob"] {
             let mut fixture = Fixture::default();
             let manifest = workload(

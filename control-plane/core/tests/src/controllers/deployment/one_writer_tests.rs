@@ -67,7 +67,7 @@ fn the_old_pod_ends_before_the_new_one_starts() {
         |fixture| {
             let cordon = |fixture: &mut Fixture, is_cordoned| {
                 fixture.update::<Node>("n1", |node| {
-                    node.spec.get_or_insert_default().unschedulable = is_cordoned
+                    node.spec.get_or_insert_default().unschedulable = is_cordoned;
                 });
             };
             cordon(fixture, true);

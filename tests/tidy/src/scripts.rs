@@ -18,27 +18,10 @@ const COMMANDS: [&str; 5] = [
     "release-checks",
 ];
 
-/// The paths that the manual of 0.5.0 tells users to type. Each begins with a symbolic link to the new place.
-const RELEASED_PATHS: [&str; 8] = [
-    "compose-docker.yml",
-    "csi-trial",
-    "image",
-    "kubernetes/record",
-    "kustomize/record.py",
-    "nfs-trial",
-    "package",
-    "systemd/bosun-agent.service",
-];
-
 #[test]
-fn scripts_has_only_commands_and_released_paths() {
-    let allowed: Vec<_> = COMMANDS
-        .iter()
-        .chain(&RELEASED_PATHS)
-        .filter_map(|path| path.split('/').next())
-        .collect();
+fn scripts_has_only_commands() {
     let mut found = entries("scripts");
-    found.retain(|name| !allowed.contains(&name.as_str()));
+    found.retain(|name| !COMMANDS.contains(&name.as_str()));
     expect_none(
         "scripts/ has only commands that a contributor types. CONTRIBUTING.md says where other files go",
         &found,
@@ -46,10 +29,9 @@ fn scripts_has_only_commands_and_released_paths() {
 }
 
 #[test]
-fn commands_and_released_paths_exist() {
+fn commands_exist() {
     let missing: Vec<_> = COMMANDS
         .iter()
-        .chain(&RELEASED_PATHS)
         .map(|path| format!("scripts/{path}"))
         .filter(|path| !exists(path))
         .collect();

@@ -1,1 +1,0 @@
-../packaging/compose-docker.yml

@@ -6,46 +6,21 @@ use std::borrow::Cow;
 /// U+FEFF. At the beginning of a file it says how the text is encoded; it is no part of the text.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The text that bytes hold, without its byte-order mark. As YAML 1.2 says, UTF-16 is also recognised without one.
+/// The text that bytes hold, without its byte-order mark. Without a mark, they are UTF-8.
 ///
 /// # Errors
-/// The first line that is neither.
+/// The first line with bytes that are no text.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, YamlError> {
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes)?.into(),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes)?.into(),
-        [1..=0xff, 0, ..] => utf_16(bytes, u16::from_le_bytes)?.into(),
-        [0, 1..=0xff, ..] => utf_16(bytes, u16::from_be_bytes)?.into(),
-        _ => Cow::Borrowed(utf_8(bytes)?),
-    };
-    Ok(match text {
-        Cow::Borrowed(text) => Cow::Borrowed(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)),
-        Cow::Owned(text) => Cow::Owned(text),
-    })
-}
-
-fn utf_8(bytes: &[u8]) -> Result<&str, YamlError> {
-    std::str::from_utf8(bytes).map_err(|error| {
-        let valid = &bytes[..error.valid_up_to()];
-        YamlError {
-            line: 1 + String::from_utf8_lossy(valid).matches('\n').count(),
-            message: "not UTF-8 text; save the file as UTF-8".to_owned(),
-            duplicate: None,
-        }
-    })
-}
-
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, YamlError> {
-    let (pairs, odd) = bytes.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    let mut chars = char::decode_utf16(pairs.iter().map(|pair| unit(*pair)));
-    let is_whole = chars.all(|char| char.map(|char| text.push(char)).is_ok());
-    if is_whole && odd.is_empty() {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if !is_malformed {
         return Ok(text);
     }
+    let valid = text
+        .chars()
+        .take_while(|char| *char != char::REPLACEMENT_CHARACTER);
     Err(YamlError {
-        line: 1 + text.matches('\n').count(),
-        message: "neither UTF-8 nor UTF-16 text; save the file as UTF-8".to_owned(),
+        line: 1 + valid.filter(|char| *char == '\n').count(),
+        message: "not UTF-8 text; save the file as UTF-8".to_owned(),
         duplicate: None,
     })
 }
@@ -78,8 +53,6 @@ mod tests {
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe", &*little].concat(),
             [b"\xfe\xff", &*big].concat(),
-            little,
-            big,
         ] {
             assert_eq!(decode(&bytes).unwrap(), text, "{bytes:x?}");
         }

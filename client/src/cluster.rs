@@ -21,7 +21,7 @@ pub struct ServerState {
     pub term: u64,
     /// The version of the state it has applied.
     pub resource_version: u64,
-    /// The release of its time zone database, and where it comes from. Empty from an older server.
+    /// The release of its time zone database, and where it comes from.
     pub time_zones: String,
 }
 
@@ -32,7 +32,7 @@ pub struct Servers {
     pub servers: Vec<ServerEntry>,
     /// Whether the list comes from the leader. Only the leader knows the state of each server.
     pub from_leader: bool,
-    /// The release of the time zone database of the server that answered. Empty from an older server.
+    /// The release of the time zone database of the server that answered.
     pub time_zones: String,
     /// Why no server leads, and what to do about it. Empty while one does.
     pub outage: String,

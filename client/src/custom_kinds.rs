@@ -16,11 +16,7 @@ impl Client {
             let (mut kinds, name) = (self.kinds(), name.to_owned());
             async move { kinds.list(ListCustomKindsRequest { name }).await }
         });
-        match call.await {
-            // An older server has none.
-            Err(error) if error.is_unknown_call() => Ok(Vec::new()),
-            answer => Ok(answer?.definitions),
-        }
+        Ok(call.await?.definitions)
     }
 }
 

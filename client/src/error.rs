@@ -96,10 +96,7 @@ impl ApiError {
 
     /// Whether the server is older than the kind in the request, and so has no objects of it.
     pub fn is_unknown_kind(&self) -> bool {
-        // Servers of 5a823d95 give no cause.
         self.has_cause("UnknownKind")
-            || (self.reason() == Some("BadRequest")
-                && self.to_string().contains("is none of the known kinds"))
     }
 
     /// Whether the object does not exist.
@@ -209,11 +206,15 @@ impl ApiError {
             Code::Unauthenticated => plain_refusal(status, "Unauthorized", 401),
             Code::PermissionDenied | Code::FailedPrecondition => plain_refusal(status, "Forbidden", 403),
             Code::ResourceExhausted => plain_refusal(status, "TooManyRequests", 429),
+            Code::Unimplemented => Self::Unexpected {
+                code: format!("{:?}", status.code()),
+                message: "it is older than this program, and does not know the call; upgrade the servers"
+                    .to_owned(),
+            },
             Code::Ok
             | Code::Cancelled
             | Code::Unknown
             | Code::OutOfRange
-            | Code::Unimplemented
             | Code::Internal
             | Code::DataLoss => Self::Unexpected {
                 code: format!("{:?}", status.code()),

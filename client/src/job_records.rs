@@ -9,7 +9,7 @@ impl Client {
     /// The records that a request selects, the latest first, whether or not the Jobs still exist.
     ///
     /// # Errors
-    /// When no server answers, or when it is older and knows no records: see [`ApiError::is_unknown_call`].
+    /// When no server answers.
     pub async fn job_records(
         &self,
         request: FindJobRecordsRequest,

@@ -61,7 +61,7 @@ impl Client {
     /// The output of exactly one run of a container, also if the pod is deleted or its name is used again.
     ///
     /// # Errors
-    /// When the request is refused. An older server does not know the call.
+    /// When the request is refused.
     pub async fn run_logs(&self, request: api::RunLogsRequest) -> Result<LogStream, ApiError> {
         let opening = self.call(RetrySafety::Safe, || {
             let (mut runs, request) = (self.container_runs(), request.clone());

@@ -10,7 +10,7 @@ impl Client {
     /// What the death of the request's nodes would do or, without any, that of each single node. Changes nothing.
     ///
     /// # Errors
-    /// When a node does not exist, when no server answers, or when the server is older: see [`ApiError::is_unknown_call`].
+    /// When a node does not exist, or when no server answers.
     pub async fn node_loss(&self, request: NodeLossRequest) -> Result<NodeLossReport, ApiError> {
         let answer = self.call(RetrySafety::Safe, || {
             let (mut previews, request) = (self.previews(), request.clone());

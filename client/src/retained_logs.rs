@@ -24,7 +24,7 @@ impl Client {
     /// Like [`Client::retained_logs`], but with only the last lines of each run, so it does not wait for downloads from the archive.
     ///
     /// # Errors
-    /// When no server answers. An older server does not know the call.
+    /// When no server answers.
     pub async fn retained_runs(&self, of: &Key, uid: &str) -> Result<FindTailsResponse, ApiError> {
         let request = request(of, uid);
         self.call(RetrySafety::Safe, || {

@@ -41,8 +41,7 @@ pub struct Applied {
 }
 
 impl Client {
-    /// Sets the fields of an object that a manager wants, and creates the object if it does not exist. Older servers do
-    /// not know this call: see [`ApiError::is_unknown_call`].
+    /// Sets the fields of an object that a manager wants, and creates the object if it does not exist.
     pub async fn server_side_apply(
         &self,
         key: &Key,
@@ -95,6 +94,7 @@ mod tests {
         let error = client.server_side_apply(&pod("a", "1").key(), request).await;
         let error = error.expect_err("the scripted server is an old one");
         assert!(error.is_unknown_call(), "{error:?}");
+        assert!(error.to_string().contains("upgrade the servers"), "{error}");
         assert!(
             !client
                 .get(&pod("a", "1").key())

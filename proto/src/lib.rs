@@ -16,6 +16,7 @@ pub mod json;
 pub mod key;
 pub mod kind;
 mod kinds;
+pub mod minimum_version;
 pub mod network;
 pub mod node_loss;
 pub mod object;

@@ -12,6 +12,7 @@ pub mod failure;
 pub mod host_names;
 pub mod login_servers;
 pub mod manifest;
+mod minimum_version;
 pub mod options;
 pub mod output;
 mod person_roles;

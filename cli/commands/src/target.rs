@@ -83,8 +83,6 @@ pub(crate) async fn resolve(client: &Client, words: &[String]) -> anyhow::Result
                 ))
                 .into());
             }
-            // An older server takes the call for one that only administrators may make.
-            (Err(error), _) if error.reason() == Some("Forbidden") => Vec::new(),
             (found, _) => found?,
         };
         definitions.extend(

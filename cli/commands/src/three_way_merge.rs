@@ -1,8 +1,8 @@
-//! Owns the three-way merge of client-side apply: what the manifest said last time, what it says now, and what is stored. Fields the
+//! Owns the three-way merge of `edit`: what the manifest said last time, what it says now, and what is stored. Fields the
 //! manifest never had (defaults, what controllers or other people set) stay; fields it no longer has go. Lists whose items
 //! have a key (containers by name, ports by number ...) are merged item by item, all other lists are replaced whole.
 //!
-//! The outcome is an RFC 7386 patch against the stored object; `verbs::apply::older_server` sends it.
+//! The outcome is an RFC 7386 patch against the stored object.
 
 use serde_json::{Map, Value};
 

@@ -13,8 +13,14 @@ use crate::manifests::pod;
 use crate::program::{spin, text};
 use crate::support::released::{RELEASED, open, unpack};
 
-/// Controllers rightly change the status and version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
+const LAST_MIGRATION: &str = "6";
+
+/// Controllers rightly change the version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {
+    spin("the last migration", || {
+        let settings = cluster.get("namespace/kube-system");
+        settings["metadata"]["annotations"]["bosun.dev/migration"] == LAST_MIGRATION
+    });
     let lists = std::fs::read_to_string(format!("{RELEASED}/{release}/objects.jsonl")).expect("the lists");
     for line in lists.lines().filter(|line| !line.is_empty()) {
         let list: Value = serde_json::from_str(line).expect("a list");
@@ -33,7 +39,7 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             let opened = all["items"].as_array().expect("a list").iter().find(is_same);
             let opened = opened.unwrap_or_else(|| panic!("{release}: {name} is lost"));
             let mut stored = stored.clone();
-            stored.as_object_mut().expect("an object").remove("status");
+            forget_moving_status(kind, &mut stored);
             let metadata = stored["metadata"].as_object_mut().expect("its metadata");
             metadata.retain(|field, _| field != "resourceVersion" && field != "managedFields");
             if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
@@ -46,6 +52,31 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             }
             assert_contains(opened, &stored, &name);
         }
+    }
+}
+
+/// Removes the parts of a status that change with time, or because the pods have ended with the cluster that wrote the data.
+fn forget_moving_status(kind: &str, stored: &mut Value) {
+    let is_moving = |field: &str| match kind {
+        "CronJob" => ["nextScheduleTime", "lastScheduleTime", "active"].contains(&field),
+        "Deployment"
+        | "StatefulSet"
+        | "DaemonSet"
+        | "ReplicaSet"
+        | "ReplicationController"
+        | "PodDisruptionBudget" => ![
+            "observedGeneration",
+            "currentRevision",
+            "updateRevision",
+            "collisionCount",
+        ]
+        .contains(&field),
+        "HorizontalPodAutoscaler" => field != "desiredReplicas",
+        "ResourceQuota" => field == "used",
+        _ => false,
+    };
+    if let Some(Value::Object(status)) = stored.get_mut("status") {
+        status.retain(|field, _| !is_moving(field));
     }
 }
 
@@ -148,7 +179,7 @@ fn the_namespaces_of_2ffef0c4_are_labelled_for_their_pods() {
         cluster.wait_field(
             "namespace/kube-system",
             r".metadata.annotations.bosun\.dev/migration",
-            "1",
+            LAST_MIGRATION,
         );
         let labelled = cluster.ok("get namespaces -l pod-security.kubernetes.io/enforce=privileged -o name");
         assert_eq!(labelled, "namespace/default\nnamespace/shop\n");

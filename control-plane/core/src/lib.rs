@@ -24,7 +24,7 @@ pub mod load_balancers;
 pub mod maintenance_window;
 pub mod managed_fields;
 pub mod metrics;
-pub mod migration;
+pub mod migrations;
 pub mod network;
 pub mod node_health;
 pub mod pipelines;

@@ -10,7 +10,6 @@ use bosun_proto::{Object, Resource};
 use serde::{Deserialize, Serialize};
 
 use crate::field_error::FieldError;
-use crate::kinds::cron_job::RUNS_FORMAT;
 use crate::state::Snapshot;
 
 /// The annotation of a Namespace with its window, in JSON.
@@ -53,7 +52,7 @@ impl MaintenanceWindow {
             Some(name) => windows.extend(snapshot.find::<Namespace>("", name).and_then(|found| own(found))),
             None => windows.extend(snapshot.all::<Namespace>(None).filter_map(|found| own(found))),
         }
-        windows.retain(|window| now < window.until && snapshot.entry_format() >= RUNS_FORMAT);
+        windows.retain(|window| now < window.until);
         windows
     }
 
@@ -134,10 +133,6 @@ pub(crate) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
             }
             Some(_) if name == CLUSTER_WINDOW_ANNOTATION && new.metadata().name != SETTINGS_NAMESPACE => {
                 format!("is a setting of the whole cluster: put it on {SETTINGS_NAMESPACE}")
-            }
-            Some(_) if snapshot.entry_format() < RUNS_FORMAT => {
-                "a server of an older release is left, which would ignore the window; upgrade it first"
-                    .to_owned()
             }
             Some(_) => return None,
         };

@@ -13,7 +13,7 @@ use bosun_proto::network::{
 };
 use bosun_proto::{IntOrString, Key, Kind, Object, Resource};
 
-use crate::kinds::service::{DNS_SERVICE, DNS_SERVICE_FORMAT};
+use crate::kinds::service::DNS_SERVICE;
 use crate::state::{Snapshot, Write};
 use crate::{kinds, stamp};
 
@@ -159,9 +159,6 @@ fn subsets(servers: &[SocketAddrV4]) -> Vec<EndpointSubset> {
 
 /// Creates the Service of the name server, or restores everything but its metadata. A user's Service of that name stays.
 fn dns_service(snapshot: &Snapshot, ranges: Ranges) -> Option<Write> {
-    if snapshot.entry_format() < DNS_SERVICE_FORMAT {
-        return None;
-    }
     let port = |name: &str, protocol: &str| ServicePort {
         name: name.into(),
         protocol: protocol.into(),

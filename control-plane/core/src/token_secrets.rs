@@ -1,18 +1,20 @@
 //! Fills Secrets of the type `kubernetes.io/service-account-token`, and deletes them after their ServiceAccount. This is no
 //! controller, because it needs the keyring.
 //!
-//! Unlike Kubernetes, it never overwrites or deletes a user's data: up to 0.4, users had to fill such Secrets themselves.
+//! Unlike Kubernetes, it never overwrites or deletes a user's data, because users may have filled such Secrets themselves.
 
 use bosun_proto::core_v1::{Secret, ServiceAccount};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Object, Resource as _, Time};
 
+use crate::access::SecretClaims;
 use crate::access::rbac::Subject;
-use crate::access::{PUBLIC_KEY_FORMAT, SecretClaims};
 use crate::admission::{Propagation, deletion};
 use crate::kinds::secret::{ACCOUNT_ANNOTATION, ACCOUNT_TOKEN, TOKEN_KEY};
 use crate::state::{Snapshot, Write};
 
+/// A Secret that was last written in an earlier entry format was not meant to be filled.
+const FILLING_FORMAT: u32 = 8;
 const UID_ANNOTATION: &str = "kubernetes.io/service-account.uid";
 /// Differs from the issuer of other tokens, so programs that verify by discovery refuse a token that never expires. Source: Kubernetes.
 const ISSUER: &str = "kubernetes/serviceaccount";
@@ -69,7 +71,7 @@ pub fn next_write(
         return Ok(None);
     }
     let signer = signer.ok_or(NoToken::NoKeyring)?;
-    if !snapshot.was_written_since(PUBLIC_KEY_FORMAT, stored) {
+    if !snapshot.was_written_since(FILLING_FORMAT, stored) {
         return Err(NoToken::StoredEarlier);
     }
     if secret.immutable == Some(true) {

@@ -1,5 +1,7 @@
 //! What can go wrong at the boundary of this module, told so that the caller can branch and a person can act.
 
+use bosun_proto::minimum_version::RELEASE_MIN;
+
 use std::fmt;
 use std::io;
 
@@ -27,6 +29,14 @@ pub enum ProposeError {
         bytes: usize,
         /// The limit.
         most: usize,
+    },
+    /// A server does not read the minimum format, or has not said so yet since its upgrade; nothing was written.
+    #[error(
+        "the cluster accepts no writes while server {server} runs a release before {RELEASE_MIN}: upgrade that server, or remove it with `bosun servers remove {server}`"
+    )]
+    ServerTooOld {
+        /// The name of the server.
+        server: String,
     },
     /// A server runs an older version that does not know a kind in the command, and would stop at the entry; nothing was
     /// written. Possible once that server is upgraded.

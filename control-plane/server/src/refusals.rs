@@ -80,9 +80,10 @@ pub(crate) fn refusal_of_proposal(error: ProposeError) -> Refusal {
         ProposeError::TooLarge { .. } | ProposeError::KindTooNew { .. } => {
             Refusal::BadRequest(error.to_string())
         }
-        ProposeError::ForwardToLeader(_) | ProposeError::NoLeader | ProposeError::ClusterForming => {
-            Refusal::NotLed(error.to_string())
-        }
+        ProposeError::ForwardToLeader(_)
+        | ProposeError::NoLeader
+        | ProposeError::ClusterForming
+        | ProposeError::ServerTooOld { .. } => Refusal::NotLed(error.to_string()),
         ProposeError::Unknown | ProposeError::Stopped { .. } => Refusal::Undecided(error.to_string()),
     }
 }

@@ -14,6 +14,7 @@ mod json_schema;
 mod key;
 mod kind;
 mod label_selector;
+mod minimum_version;
 mod node_loss;
 mod object;
 mod quantity;

@@ -49,7 +49,7 @@ const CORE: Layers = &[
     &["access", "event", "network"],
     &["load_balancers"],
     &["admission", "job_records", "problems"],
-    &["migration", "token_secrets", "traces"],
+    &["migrations", "token_secrets", "traces"],
 ];
 
 const SCHEDULER: Layers = &[
@@ -91,7 +91,6 @@ const CONTROLLERS: Layers = &[
     ],
     &[
         "attach_detach",
-        "backup_conversion",
         "cron_job",
         "disruption_budget",
         "endpoints",
@@ -185,6 +184,7 @@ const COMMANDS: Layers = &[
         "any_kind",
         "duration",
         "host_names",
+        "minimum_version",
         "options",
         "raw_terminal",
         "signals",

@@ -3,6 +3,7 @@
 
 mod crates;
 mod docs;
+mod gates;
 mod layers;
 mod repository;
 mod scripts;

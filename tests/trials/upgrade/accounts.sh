@@ -28,7 +28,6 @@ check_token() {
 # check_accounts STAGE-NODE: starts two pods on the node, and checks the pods of all stages so far.
 check_accounts() {
     local stage token
-    [ "$old_format" -ge 7 ] || return 0
     "$old" apply -f - >/dev/null 2>&1 <<<'{apiVersion: v1, kind: ServiceAccount, metadata: {name: robot}, imagePullSecrets: [{name: login}]}' ||
         fail 'cannot apply the account'
     account_stages+=("$1")
@@ -42,16 +41,4 @@ check_accounts() {
         check_token "the token of pod named-$stage" "$token"
     done
     check_token 'the token from before the upgrade' "${first_token:=$token}"
-}
-
-# Only pods that were created after the last server's upgrade show what they get from their account.
-check_account_specs() {
-    local stage
-    for stage in before-m mixed-n; do
-        field_is "pod/named-$stage" .spec.volumes '' || fail "pod named-$stage has a volume"
-        field_is "pod/plain-$stage" .spec.serviceAccountName '' || fail "pod plain-$stage names an account"
-    done
-    field_is pod/named-servers-n '.spec.volumes[0].name' kube-api-access-bosun || fail 'a new pod lacks the volume of its token'
-    field_is pod/named-servers-n '.spec.imagePullSecrets[0].name' login || fail 'a new pod lacks the pull secret of its account'
-    field_is pod/plain-servers-n .spec.serviceAccountName default || fail 'a new pod lacks the name of its account'
 }

@@ -71,22 +71,3 @@ move_nfs_writer() {
     field_is pod/nfs .status.onNodeLoss.action wait || fail 'a new writer on NFS would be replaced without a proof'
     check_writers
 }
-
-# All servers and agent m are upgraded, and agent n is not.
-check_volumes_with_old_agent() {
-    is_held_by n || fail 'a writer from before the upgrade has no holder'
-    field_is pod/nfs .status.onNodeLoss.action stop || fail 'a bound pod has not kept its policy'
-    move_nfs_writer m
-    move_nfs_writer n
-    local source='dataSource: {kind: PersistentVolumeClaim, name: local-n}'
-    pod_with_volume clone n "ephemeral: {volumeClaimTemplate: {spec: {$claim_spec, $source}}}" 'test -s /mnt/log' |
-        "$new" create -f - >/dev/null
-    until_true 10 'the old agent is refused a clone' is_refused_by_nodes clone
-}
-is_refused_by_nodes() { "$new" get pod "$1" -o 'jsonpath={.status.conditions[*].message}' | grep 'node(s)' >/dev/null; }
-
-check_volumes_with_new_agents() {
-    # With --keep-pods the old supervisor stays, and it cannot clone. The pod must not start with an empty volume.
-    until_true 30 'the clone fails' field_is pod/clone '.status.containerStatuses[0].state.terminated.reason' CloneFailed
-    move_nfs_writer m
-}

@@ -86,7 +86,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         if let Object::Service(service) = object {
             print_lines(service_backends::lines(&client, service).await?)?;
         }
-        // Older servers have no facts, and a user may have the right to only one claim.
+        // A user may have the right to only one claim.
         if object.kind() == Kind::PersistentVolumeClaim
             && let Ok(Some(found)) =
                 facts::of(&client, &object.metadata().namespace, &object.metadata().name).await

@@ -6,7 +6,6 @@ mod change;
 mod choice;
 mod command_pod;
 pub mod config;
-mod container_runs;
 pub mod cordon;
 pub mod cp;
 pub mod create;

@@ -1,6 +1,5 @@
 //! Owns `bosun pause`: sets and ends maintenance windows.
 
-use super::pipeline_runs;
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use anyhow::Result;
@@ -65,9 +64,10 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         .iter()
         .map(|name| Key::new(Kind::Namespace, "", name))
         .collect::<Vec<_>>();
+    crate::minimum_version::require(&client).await?;
     // Before any write, so that a misspelt name leaves no namespace paused.
     for key in &keys {
-        pipeline_runs::check_server(&client, key, annotation, "pause").await?;
+        client.patch(key, PatchKind::Merge, &json!({}), true).await?;
     }
     let window = args
         .span

@@ -1,7 +1,6 @@
 //! The runs of a pipeline, put together from the Jobs that exist and from the records of those that have ended.
 
-use anyhow::bail;
-use bosun_client::{ApiError, Client, PatchKind, Query};
+use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::cron_job;
 use bosun_core::kinds::cron_job::parameters::{self, Parameters};
 use bosun_core::kinds::job::{self, step};
@@ -10,7 +9,7 @@ use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
-use bosun_proto::{Key, Kind, Resource as _, Time};
+use bosun_proto::{Kind, Resource as _, Time};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,23 +39,6 @@ pub(super) fn named(words: &[String]) -> Option<&str> {
         _ => return None,
     };
     (["pipeline", "pipelines"].contains(&kind) && !name.is_empty()).then_some(name)
-}
-
-/// An older server would store the annotation and do nothing. Only a server that knows the annotation refuses a wrong value.
-pub(super) async fn check_server(
-    client: &Client,
-    key: &Key,
-    annotation: &str,
-    verb: &str,
-) -> anyhow::Result<()> {
-    let wrong = json!({"metadata": {"annotations": {annotation: "?"}}});
-    match client.patch(key, PatchKind::Merge, &wrong, true).await {
-        Ok(_) => {
-            bail!("the servers are older than this program, and cannot {verb} runs; upgrade them first")
-        }
-        Err(error) if error.reason() == Some("Invalid") => Ok(()),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// The runs that have this CronJob as a step, the latest first.

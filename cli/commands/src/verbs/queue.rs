@@ -5,7 +5,7 @@ use crate::failure::UsageError;
 use crate::output::format::{self, Format};
 use crate::output::table::Table;
 use crate::output::terminal::{print_line, print_lines};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use bosun_client::ApiError;
 use bosun_core::kinds::age;
 use bosun_proto::{Key, Kind, Time};
@@ -60,9 +60,6 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
             .is_err_and(|error| error.reason() == Some("Forbidden"))
     {
         document = client.document(&own).await;
-    }
-    if document.as_ref().is_err_and(ApiError::is_not_found) {
-        bail!("the server is older than this program and shows no queue; upgrade it");
     }
     if !format.is_table() {
         return format.print_document(&document?);

@@ -237,7 +237,7 @@ async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run
     }
     let (retry, unfinished) = retry_of(&last, &name);
     let retry = Object::from(retry);
-    check_server(client, &retry).await?;
+    crate::minimum_version::require(client).await?;
     let written = client.create(&retry, dry_run.on()).await?;
     let created = reference(Kind::Job, &name);
     context.warn_all(&created, &written.warnings);
@@ -270,22 +270,6 @@ async fn last_retry(client: &Client, job: Arc<Job>) -> Result<(Arc<Job>, String)
         "{} has been retried more than {RETRIES_MAX} times",
         reference(Kind::Job, &last.metadata().name)
     )
-}
-
-/// Older servers do not know the annotation with the indexes. They would run all of them again.
-async fn check_server(client: &Client, retry: &Object) -> Result<()> {
-    let skipped = |object: &Object| Job::from_object(object).map_or(0, |job| job::skipped_indexes(job).len());
-    let expected = skipped(retry);
-    if expected == 0 {
-        return Ok(());
-    }
-    let checked = client.create(retry, true).await?.object;
-    let succeeded = Job::from_object(&checked).map_or(0, |job| job::status(job).succeeded);
-    // A step of a pipeline starts from the beginning if its template has changed.
-    if usize::try_from(succeeded) != Ok(expected) && step::run_of(checked.metadata()).is_none() {
-        bail!("the servers are older than this program, and would run all indexes again; upgrade them first");
-    }
-    Ok(())
 }
 
 fn describe(unfinished: &Unfinished, job: &Job) -> String {

@@ -49,7 +49,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         None => vec![named_step(&client, namespace, &args).await?],
     };
     let key = |name: &str| Key::new(Kind::Job, namespace, name);
-    pipeline_runs::check_server(&client, &key(&jobs[0]), step::STOP_ANNOTATION, "stop").await?;
+    crate::minimum_version::require(&client).await?;
     let patch = json!({"metadata": {"annotations": {step::STOP_ANNOTATION: "true"}}});
     // Later steps come first, so that none starts because an earlier one ends meanwhile.
     for name in jobs.iter().rev() {

@@ -12,9 +12,7 @@ use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_core::cron::{TimeZones, Zone};
 use bosun_core::kinds::cron_job::parameters::{self, Parameters};
-use bosun_core::kinds::cron_job::triggers::{
-    self, PARAMETERS_ANNOTATION, TRIGGER_ANNOTATION, TRIGGERS_MAX, Trigger,
-};
+use bosun_core::kinds::cron_job::triggers::{self, TRIGGERS_MAX, Trigger};
 use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use bosun_core::kinds::is_controlled_by;
 use bosun_core::kinds::job::retry::retry_number;
@@ -72,11 +70,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Some(from) => due_times(&cron_job, &zone, from, args.to, now)?,
         None => vec![now.whole_seconds()],
     };
-    if args.env.is_empty() {
-        pipeline_runs::check_server(&client, &key, TRIGGER_ANNOTATION, "trigger").await?;
-    } else {
-        pipeline_runs::check_server(&client, &key, PARAMETERS_ANNOTATION, "pass parameters to").await?;
-    }
+    crate::minimum_version::require(&client).await?;
     let had = if args.from.is_some() {
         select(context, &client, &key, &args, &mut times).await?
     } else {

@@ -6,7 +6,7 @@ use crate::failure::AlreadyReported;
 use crate::output::age;
 use crate::output::table::Table;
 use crate::output::terminal::{print_line, print_lines};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use bosun_proto::api::NodeLossRequest;
 use bosun_proto::previews_v1::{NodeLoss, NodeLossEffect, NodeLossReport};
 use clap::Args as ClapArgs;
@@ -38,12 +38,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         nodes: args.nodes.iter().map(|node| node_name(node).to_owned()).collect(),
         namespace: context.chosen_namespace().unwrap_or_default().to_owned(),
     };
-    let report = match context.client()?.node_loss(request).await {
-        Err(error) if error.is_unknown_call() => {
-            bail!("the server is older than this command; upgrade it first")
-        }
-        answer => answer?,
-    };
+    let report = context.client()?.node_loss(request).await?;
     if args.output.is_some() {
         print_line(&serde_json::to_string_pretty(&report)?)?;
     } else if args.nodes.is_empty() {

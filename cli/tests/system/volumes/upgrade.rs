@@ -1,4 +1,4 @@
-//! A cluster of the last release with scheduled backups is upgraded. `.ci/run` selects this test by the name of this module, because the
+//! A cluster of 0.5.0 with scheduled backups is upgraded in one step. `.ci/run` selects this test by the name of this module, because the
 //! release has to be built first.
 
 use std::path::PathBuf;
@@ -41,13 +41,13 @@ fn scheduled_backups_are_converted_and_old_snapshots_restore() {
         files::other_node(cluster)
     ));
 
-    // A new client writes what old servers can run.
+    // A new client would store a command that the old servers cannot run.
     laptop.run("cp /run/bin/bosun /run/old");
     laptop.install(&needs::program());
-    cluster.bosun(&format!("volume backup {CLAIM}"));
-    cluster.bosun(&format!(
-        "get cronjob {CLAIM}-backup -o yaml | grep open_repository"
-    ));
+    laptop.says(
+        &format!("bosun volume backup {CLAIM} || true"),
+        "upgrade the servers",
+    );
 
     cluster.upgrade(&needs::program());
     cluster.until_it_says(

@@ -70,9 +70,6 @@ impl Controller for AttachDetachController {
 
     fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {
         let mut plan = Plan::default();
-        if snapshot.entry_format() < Kind::VolumeAttachment.info().entry_format {
-            return plan;
-        }
         let mut staying = Vec::new();
         if let Some(volume) = snapshot.find_key::<PersistentVolume>(key) {
             // Any attachment may be in use.

@@ -51,9 +51,6 @@ impl Controller for EphemeralVolumeController {
         let Some(pod) = snapshot.find_key::<Pod>(key).filter(|pod| ephemeral::is_in(pod)) else {
             return plan;
         };
-        if snapshot.entry_format() < clones::FORMAT {
-            return plan;
-        }
         let needs_claims = pod::is_active(pod) && namespace_lives(snapshot, &key.namespace);
         for volume in &pod::spec(pod).volumes {
             let Some(named) = claim_of(pod, volume).filter(|named| named.is_ephemeral) else {

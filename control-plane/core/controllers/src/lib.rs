@@ -7,7 +7,6 @@ mod attach_detach;
 mod attempt;
 pub mod autoscaler;
 mod availability;
-mod backup_conversion;
 mod controller;
 pub mod cron_job;
 pub mod daemon_set;

@@ -2,8 +2,8 @@
 
 use crate::controller::Controller;
 use crate::{
-    attach_detach, autoscaler, backup_conversion, cron_job, daemon_set, deployment, disruption_budget,
-    endpoints, ephemeral_volumes, garbage_collection, images, job, load_balancer, namespace, node_lifecycle,
+    attach_detach, autoscaler, cron_job, daemon_set, deployment, disruption_budget, endpoints,
+    ephemeral_volumes, garbage_collection, images, job, load_balancer, namespace, node_lifecycle,
     notifications, object_limit, persistent_volume, pod_cidr, replica_set, resource_quota, spare_volumes,
     stateful_set, taint_eviction, ttl, volume_holders, volume_swap, webhook_backends,
 };
@@ -12,7 +12,6 @@ use crate::{
 pub static CONTROLLERS: &[&dyn Controller] = &[
     &attach_detach::AttachDetachController,
     &autoscaler::AutoscalerController,
-    &backup_conversion::BackupConversionController,
     &cron_job::CronJobController,
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,

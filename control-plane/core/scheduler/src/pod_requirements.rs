@@ -32,8 +32,6 @@ pub(crate) struct PodRequirements<'a> {
     pub(crate) image_need: ImageNeed,
     /// A NetworkPolicy selects it, so it needs a node that enforces policies.
     pub(crate) needs_policies: bool,
-    /// The format of the log's entries, on which it depends whether a node counts as isolating.
-    pub(crate) entry_format: u32,
     /// A container has no image, so it needs a node that runs pods as processes.
     pub(crate) lacks_image: bool,
     /// A container names a LoadedImage, which only the built-in image runtime can use.
@@ -87,7 +85,6 @@ impl<'a> PodRequirements<'a> {
                 .and_then(|affinity| affinity.node_affinity.as_ref()),
             image_need,
             needs_policies: isolation_gaps::needs_policies(snapshot, pod),
-            entry_format: snapshot.entry_format(),
             lacks_image: pod::lacks_image(spec),
             has_loaded_image: snapshot.count(Kind::LoadedImage) > 0
                 && loaded_image::keys_named_by(pod).any(|key| snapshot.get(&key).is_some()),

@@ -23,8 +23,6 @@ use crate::state::Snapshot;
 pub const TOKEN_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 /// The audiences that the API accepts. As in Kubernetes, the issuer is one of them.
 pub const API_AUDIENCES: [&str; 2] = [TOKEN_AUDIENCE, TOKEN_ISSUER];
-/// From this entry format on, all servers verify tokens with the public key, and end tokens with their Secret.
-pub(crate) const PUBLIC_KEY_FORMAT: u32 = 8;
 
 /// How long a token is valid unless the request says it, in seconds. Source of this and the limits: Kubernetes.
 const SECONDS_DEFAULT: i64 = 3_600;
@@ -194,11 +192,6 @@ pub fn issue_token(
         Some((_, secret)) => (None, Some(secret)),
         None => (None, None),
     };
-    let issuer = if snapshot.entry_format() >= PUBLIC_KEY_FORMAT {
-        token_issuer(snapshot)
-    } else {
-        TOKEN_AUDIENCE
-    };
     let mut audiences = request.audiences;
     if audiences.is_empty() {
         audiences.push(TOKEN_AUDIENCE.to_owned());
@@ -207,7 +200,7 @@ pub fn issue_token(
         audiences,
         expires_at: stamp.now.seconds + seconds,
         issued_at: stamp.now.seconds,
-        issuer: issuer.to_owned(),
+        issuer: token_issuer(snapshot).to_owned(),
         id: stamp.uid(),
         bound_to: BoundObjects {
             namespace: account.namespace.to_string(),
@@ -243,11 +236,10 @@ fn bound_object(
     } = reference;
     let kind = match (kind.as_str(), api_version.as_str()) {
         ("Pod", "" | "v1") => Kind::Pod,
-        ("Secret", "" | "v1") if snapshot.entry_format() >= PUBLIC_KEY_FORMAT => Kind::Secret,
+        ("Secret", "" | "v1") => Kind::Secret,
         _ => {
             return Err(Refusal::BadRequest(format!(
-                "spec.boundObjectRef: a token cannot end with a {kind:?} of {api_version:?}, only with a Pod of v1, or with a \
-                 Secret once all servers are newer than 0.4"
+                "spec.boundObjectRef: a token cannot end with a {kind:?} of {api_version:?}, only with a Pod or a Secret of v1"
             )));
         }
     };

@@ -14,7 +14,6 @@ mod key_owner;
 pub mod rbac;
 mod signed_token;
 
-pub(crate) use account_token::PUBLIC_KEY_FORMAT;
 pub use account_token::{
     API_AUDIENCES, BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TOKEN_ISSUER,
     TokenClaims, TokenError, issue_token, token_issuer,

@@ -104,9 +104,7 @@ fn isolation_obstacle(
     need: ImageNeed,
     node: Option<&Node>,
 ) -> Option<String> {
-    if need == ImageNeed::Isolation
-        && !node.is_some_and(|node| node::isolates_pods(node, snapshot.entry_format()))
-    {
+    if need == ImageNeed::Isolation && !node.is_some_and(node::isolates_pods) {
         return Some(NEEDS_ISOLATION.into());
     }
     let lacks_policies = isolation_gaps::needs_policies(snapshot, pod)

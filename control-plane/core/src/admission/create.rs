@@ -4,7 +4,7 @@ use bosun_proto::{Kind, Object};
 
 use super::{
     Admitted, built_in, check_size, custom, job_retry, limit_ranges, limits, missing_image, network,
-    pipeline, pipeline_retry, pod_security, priority, template_ports, warnings,
+    pipeline, pipeline_retry, pod_security, priority, warnings,
 };
 use crate::access::confinement;
 use crate::field_error::FieldError;
@@ -21,7 +21,6 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     object = custom::prepared(snapshot, object)?;
     place_in_namespace(snapshot, &mut object)?;
     built_in::mutate(snapshot, &mut object)?;
-    template_ports::fill_for_older_servers(snapshot, &mut object);
     stamp.complete(&mut object);
     let wrong_metadata = metadata::validate(&object);
     if !wrong_metadata.is_empty() {
@@ -34,7 +33,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     wrong.extend(custom::errors(snapshot, None, &object));
     wrong.extend(missing_image::errors(snapshot, &object));
     wrong.extend(pipeline::error(snapshot, &object));
-    wrong.extend(super::newer_format_error(snapshot, &object));
+    wrong.extend(crate::maintenance_window::error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
     wrong.extend(network::choose_ingress_class(snapshot, &mut object));
     if !wrong.is_empty() {

@@ -38,10 +38,7 @@ pub fn drivers(snapshot: &Snapshot, name: &str, reported: &[RegisteredCsiDriver]
     let Some(stored_node) = snapshot.find::<Node>("", name) else {
         return plan;
     };
-    // Agents repeat the report, so it is not lost during an upgrade.
-    if (stored.is_none() && reported.is_empty())
-        || snapshot.entry_format() < Kind::CsiNode.info().entry_format
-    {
+    if stored.is_none() && reported.is_empty() {
         return plan;
     }
     let mut node = stored_node.as_ref().clone();

@@ -5,7 +5,7 @@
 
 use bosun_proto::core_v1::{Namespace, Pod, PodSpec, ServiceAccount};
 use bosun_proto::network::SETTINGS_NAMESPACE;
-use bosun_proto::{Kind, Object, Resource as _};
+use bosun_proto::{Object, Resource as _};
 
 use crate::kinds::pod::{self, token_volume};
 use crate::kinds::template;
@@ -15,15 +15,9 @@ use crate::state::{Snapshot, Write};
 pub(super) const NAME: &str = "default";
 /// With the value `true` on the Namespace `kube-system`, all pods get a token unless they or their account refuse it.
 pub const TOKENS_ANNOTATION: &str = "bosun.dev/default-tokens";
-/// From this entry format on, a new pod's spec shows what it gets from its account. Older servers would pass the token's volume to
-/// agents, and would not let a manifest replace its pod.
-pub const ACCOUNT_IN_SPEC_FORMAT: u32 = 8;
 
 /// The next writes that give each namespace the account.
 pub fn writes(snapshot: &Snapshot) -> Vec<Write> {
-    if snapshot.entry_format() < Kind::ServiceAccount.info().entry_format {
-        return Vec::new();
-    }
     let creates = snapshot.all::<Namespace>(None).filter_map(|namespace| {
         let namespace = namespace.metadata();
         let is_missing = snapshot.find::<ServiceAccount>(&namespace.name, NAME).is_none();
@@ -43,9 +37,6 @@ pub fn writes(snapshot: &Snapshot) -> Vec<Write> {
 pub(super) fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) {
     if names_none(spec) && wants_default_token(snapshot, namespace, spec) {
         set_name(spec, NAME);
-    }
-    if snapshot.entry_format() < ACCOUNT_IN_SPEC_FORMAT {
-        return;
     }
     if names_none(spec) {
         set_name(spec, NAME);
@@ -98,7 +89,7 @@ pub fn after_webhooks(object: &mut Object) {
     }
 }
 
-/// The specs that the same template may have had before [`ACCOUNT_IN_SPEC_FORMAT`].
+/// The specs that stored pods of the same template may have, if they do not show what they got from their account.
 pub fn earlier_specs(spec: &PodSpec) -> Vec<PodSpec> {
     let mut spec = spec.clone();
     token_volume::remove(&mut spec);

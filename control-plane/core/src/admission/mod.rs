@@ -64,7 +64,6 @@ pub use tracked::{tracked, with_undo_tracked};
 pub use update::{finalize, request_key, update, update_status};
 
 use crate::access::rbac::default_role_warning;
-use crate::field_error::FieldError;
 use crate::kinds;
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
@@ -121,16 +120,4 @@ fn check_size(object: &Object) -> Result<(), Refusal> {
          name it in the object",
         object.metadata().name
     )))
-}
-
-/// The error in a setting that only servers of entry format 9 obey.
-fn newer_format_error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> {
-    if let Object::Notification(found) = object
-        && kinds::notification::spec(found).include_output
-        && snapshot.entry_format() < kinds::cron_job::RUNS_FORMAT
-    {
-        let why = "a server of an older release is left; upgrade it first";
-        return Some(FieldError::invalid("spec.includeOutput", why));
-    }
-    crate::maintenance_window::error(snapshot, object)
 }

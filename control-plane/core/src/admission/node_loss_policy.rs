@@ -16,16 +16,13 @@ use crate::kinds::{controller_of, cron_job, job, node, persistent_volume, pod, t
 use crate::state::Snapshot;
 use crate::volumes::{ClaimOnNode, PodVolumes, csi, holders};
 
-/// The first format of entries whose readers all know the record.
-const RECORDING_FORMAT: u32 = 6;
-
 /// Part of the warning about pods that a node would have to kill instead.
 pub const CANNOT_BE_PAUSED: &str =
     "cannot be paused, so its node kills it when the servers are out of reach for some seconds";
 
-/// The record for a pod that gets this node. `None` while a server or the node's agent would not follow it.
+/// The record for a pod that gets this node. `None` if the node's agent would not follow it.
 pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> Option<NodeLossPolicy> {
-    if snapshot.entry_format() < RECORDING_FORMAT || !node::follows_node_loss_policies(node) {
+    if !node::follows_node_loss_policies(node) {
         return None;
     }
     let annotations = &pod.metadata().annotations;
@@ -73,7 +70,7 @@ fn belongs_to_node(snapshot: &Snapshot, pod: &Pod) -> bool {
 /// Whether the pod is the single writer of a volume whose storage does not fence a lost node.
 fn needs_fence_of_node(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>]) -> bool {
     let mut held = holders::recorded_volumes(snapshot, pod, claims);
-    holders::are_in_force(snapshot) && held.any(|(volume, _)| !csi::detach_fences(snapshot, volume))
+    held.any(|(volume, _)| !csi::detach_fences(snapshot, volume))
 }
 
 fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {

@@ -9,10 +9,8 @@ use bosun_proto::{Kind, Object, Resource};
 use crate::kinds::{controller_of, node, pod};
 use crate::plan::Note;
 use crate::state::{Snapshot, Write};
-use crate::volumes::{csi, holders};
+use crate::volumes::csi;
 
-/// The first format of entries whose readers all end a node's shutdown when an agent joins.
-const SHUTDOWN_FORMAT: u32 = 6;
 /// Each condition of pressure, with the reasons of the Events about its start and its end. Source: the kubelet.
 const PRESSURE_EVENTS: [[&str; 3]; 3] = [
     [
@@ -34,13 +32,10 @@ pub fn report(snapshot: &Snapshot, node: &str, said: &[NodeCondition], now: Time
     let stored = snapshot.find::<Node>("", node)?;
     let mut noted = stored.as_ref().clone();
     let shutting_down = said.iter().find(|condition| condition.r#type == SHUTTING_DOWN);
-    if let Some(condition) = shutting_down.filter(|_| snapshot.entry_format() >= SHUTDOWN_FORMAT) {
+    if let Some(condition) = shutting_down {
         node::conditions::set_shutting_down(&mut noted, &condition.reason, now);
     }
-    // An older leader would not remove the condition.
-    if holders::are_in_force(snapshot) {
-        node::conditions::set_volumes_released(&mut noted, said, now);
-    }
+    node::conditions::set_volumes_released(&mut noted, said, now);
     node::conditions::set_network(&mut noted, said, now);
     node::note_pressure(&mut noted, said, now);
     // The taints follow from the status, so it is enough to compare that.

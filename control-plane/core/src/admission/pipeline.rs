@@ -6,10 +6,10 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Object, Resource, Time};
 
 use crate::field_error::{FieldError, FieldErrorKind};
-use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, RUNS_FORMAT, parameters, triggers};
+use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, parameters, triggers};
 use crate::kinds::job::{self, AFTER_ANNOTATION, step};
 use crate::maintenance_window::MaintenanceWindow;
-use crate::pipelines::{Membership, PIPELINES_FORMAT, impossible_graph};
+use crate::pipelines::{Membership, impossible_graph};
 use crate::state::Snapshot;
 
 const AFTER_FIELD: &str = "spec.jobTemplate.metadata.annotations[bosun.dev/after]";
@@ -30,17 +30,7 @@ pub(super) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
     if added.is_empty() {
         return None;
     }
-    let has_parameters = added.iter().any(|trigger| !trigger.parameters.is_empty());
-    let format = if has_parameters {
-        RUNS_FORMAT
-    } else {
-        PIPELINES_FORMAT
-    };
-    let why = if snapshot.entry_format() < format {
-        "a server of an older release is left; upgrade it first".to_owned()
-    } else {
-        obstacle(snapshot, new, &added)?
-    };
+    let why = obstacle(snapshot, new, &added)?;
     let field = format!("metadata.annotations[{}]", triggers::TRIGGER_ANNOTATION);
     Some(FieldError::new(
         FieldErrorKind::Invalid,

@@ -134,7 +134,7 @@ fn namespace_warnings(snapshot: &Snapshot, old: Option<&Namespace>, new: &Namesp
         return warnings;
     }
     let mut nodes = snapshot.all::<Node>(None).peekable();
-    if nodes.peek().is_some() && !nodes.any(|node| node::isolates_pods(node, snapshot.entry_format())) {
+    if nodes.peek().is_some() && !nodes.any(|node| node::isolates_pods(node)) {
         warnings.push(format!(
             "no node can run new pods of this namespace: {NEEDS_ISOLATION}"
         ));

@@ -15,8 +15,8 @@ use crate::kinds;
 use crate::kinds::job::counting;
 use crate::kinds::job::pods::has_tracking_finalizer;
 use crate::kinds::pod::{
-    ASSUMED_ENDS_FORMAT, assume_ends, disrupted_at, finished_at, is_active, is_finished, keep_since,
-    lacks_ends, set_condition, status,
+    assume_ends, disrupted_at, finished_at, is_active, is_finished, keep_since, lacks_ends, set_condition,
+    status,
 };
 use crate::plan::Note;
 use crate::state::{Snapshot, Write};
@@ -85,24 +85,18 @@ pub fn success_after_loss(snapshot: &Snapshot, stored: &Pod, reported: &PodStatu
 /// garbage collection removes it.
 pub fn transition(snapshot: &Snapshot, old: &Arc<Pod>, mut pod: Pod, now: Time) -> Vec<Write> {
     readiness_gates::follow(&mut pod, now);
-    // An older server would drop the field, and its state would differ.
-    if snapshot.entry_format() < kinds::cron_job::RUNS_FORMAT
-        && let Some(status) = &mut pod.status
-    {
-        status.usage = None;
-    }
     let mut writes = Vec::new();
     if is_finished(&pod) && has_tracking_finalizer(&pod) {
         let owner = kinds::controller_of(pod.metadata());
         let job = owner
             .and_then(|owner| snapshot.by_uid(&owner.uid))
             .and_then(Job::from_object);
-        let count = counting::count_and_untrack(job.map(AsRef::as_ref), &mut pod, snapshot.entry_format());
+        let count = counting::count_and_untrack(job.map(AsRef::as_ref), &mut pod);
         let active = i32::from(is_active(old));
         writes.extend(count.map(|count| Write::Count(Count { active, ..count })));
     }
     let finishes = is_finished(&pod) && !is_finished(old);
-    if lacks_ends(&pod) && snapshot.entry_format() >= ASSUMED_ENDS_FORMAT {
+    if lacks_ends(&pod) {
         let earlier_end = finished_at(old).max(disrupted_at(old)).filter(|_| !finishes);
         assume_ends(&mut pod, earlier_end.unwrap_or(now));
     }

@@ -1,24 +1,10 @@
-//! The `hostPort`s that releases up to d392794e wrote into templates with `hostNetwork`. Today only pods get this default.
+//! The `hostPort`s that stored templates with `hostNetwork` may have as a default. New templates do not get it.
 //! Without them, the same manifest would roll a stored workload out again, and a stored Job would refuse it.
 
 use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 
 use crate::kinds::{pod, template, template_mut};
-use crate::state::Snapshot;
-
-/// The first entry format whose servers all leave the default out.
-const PLAIN_TEMPLATES_FORMAT: u32 = 7;
-
-/// Writes the default during an upgrade. An older leader would add it with the next change, and so start a rollout.
-pub(super) fn fill_for_older_servers(snapshot: &Snapshot, object: &mut Object) {
-    if snapshot.entry_format() < PLAIN_TEMPLATES_FORMAT
-        && on_host_network(object).is_some()
-        && let Some(spec) = released_template(object).and_then(|template| template.spec.as_deref_mut())
-    {
-        pod::fill_host_ports(spec);
-    }
-}
 
 /// Removes the `hostPort`s when server-side apply turns `hostNetwork` off, unless a manager has set one.
 pub(super) fn remove_unmanaged(stored: &Object, applied: &mut Object) {
@@ -60,7 +46,7 @@ fn on_host_network(object: &Object) -> Option<&PodSpec> {
     template(object)?.spec.as_deref().filter(|spec| spec.host_network)
 }
 
-/// The template of an object whose kind those releases had.
+/// The template of an object of a kind that may have the default.
 fn released_template(object: &mut Object) -> Option<&mut PodTemplateSpec> {
     match object {
         Object::ReplicationController(_) | Object::PodTemplate(_) => None,

@@ -37,7 +37,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         wrong.retain(|error| !before.contains(error));
     }
     wrong.extend(pipeline::error(snapshot, &object));
-    wrong.extend(super::newer_format_error(snapshot, &object));
+    wrong.extend(crate::maintenance_window::error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
     if !wrong.is_empty() {
         return Err(Refusal::Invalid(object.key(), wrong));
@@ -106,7 +106,6 @@ pub(super) fn completed(snapshot: &Snapshot, stored: &Object, mut object: Object
     kinds::keep_omitted(stored, &mut object);
     runtime_class::keep(snapshot, stored, &mut object);
     kinds::fill_defaults(&mut object);
-    template_ports::fill_for_older_servers(snapshot, &mut object);
     template_ports::keep(stored, &mut object);
     object
 }

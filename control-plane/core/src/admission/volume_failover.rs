@@ -36,7 +36,6 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
     let has_watchdogs = nodes.peek().is_some() && nodes.all(|found| node::watchdog_seconds(found).is_some());
     let chosen = metadata.and_then(|metadata| metadata.annotations.get(ON_NODE_LOSS_ANNOTATION));
     let other_way = match (chosen.map(String::as_str), storage) {
-        _ if !holders::are_in_force(snapshot) => return None,
         (Some(WAIT), _) => return None,
         (None | Some(STOP), _) if has_watchdogs => return None,
         (Some(chosen), Storage::Nfs) => {

@@ -7,10 +7,12 @@ use bosun_proto::records_v1::{DueTimes, JobRecord};
 use bosun_proto::scalars::Time;
 
 use crate::kinds::cron_job::unstarted::{Cause, Stretch, UNSTARTED_ANNOTATION, Unstarted};
-use crate::kinds::cron_job::{self, CatchUp, Options, RUNS_FORMAT, SCHEDULED_ANNOTATION};
+use crate::kinds::cron_job::{self, CatchUp, Options, SCHEDULED_ANNOTATION};
 use crate::kinds::job;
 use crate::state::{Change, Snapshot};
 
+/// Entries of earlier formats leave no record of a due time, also when they are replayed.
+const DUE_TIMES_FORMAT: u32 = 9;
 /// The result of a Job that has not ended.
 const RUNNING: &str = "Running";
 /// The result of due times that may still start.
@@ -53,7 +55,7 @@ pub(super) fn stored_since(snapshot: &Snapshot, version: u64) -> impl Iterator<I
 fn never_started(snapshot: &Snapshot, job: &Job, version: u64) -> Option<JobRecord> {
     let metadata = job.metadata();
     let has_record = job::status(job).start_time.is_some() || job::step::run_of(metadata).is_some();
-    if has_record || job::outcome_of(job).is_some() || snapshot.entry_format() < RUNS_FORMAT {
+    if has_record || job::outcome_of(job).is_some() || snapshot.entry_format() < DUE_TIMES_FORMAT {
         return None;
     }
     let due = metadata.annotations.get(SCHEDULED_ANNOTATION)?.parse().ok()?;

@@ -1,7 +1,6 @@
 //! The reclaim policy `Delete` of PersistentVolumes whose data an external provisioner deletes.
 //!
-//! Releases up to 0.4.0 answered such a volume with the warning that `Delete` "is treated like Retain". Admission marks each volume
-//! that gets the policy without that promise, and the volume controller sets the others to `Retain`.
+//! Admission marks each volume that gets this policy. A migration sets stored volumes without the mark to `Retain`.
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::PersistentVolume;
@@ -25,8 +24,8 @@ pub(super) fn applies(volume: &PersistentVolume) -> bool {
         && provisioner(volume).is_some()
 }
 
-/// Whether a provisioner would delete the data, although an earlier release has promised to keep it.
-pub fn breaks_promise(volume: &PersistentVolume) -> bool {
+/// Whether a provisioner would delete the data, although Bosun has promised to keep it when it stored the volume.
+pub(crate) fn breaks_promise(volume: &PersistentVolume) -> bool {
     applies(volume) && !volume.metadata().annotations.contains_key(MARK)
 }
 

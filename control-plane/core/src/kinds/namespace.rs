@@ -38,8 +38,6 @@ pub const LOAD_BALANCER_ANNOTATION: &str = "bosun.dev/load-balancer";
 pub(crate) const TOKEN_ISSUER_ANNOTATION: &str = "bosun.dev/token-issuer";
 /// The annotation of the settings' namespace with the number of the last migration of stored objects.
 pub const MIGRATION_ANNOTATION: &str = "bosun.dev/migration";
-/// The number of the last migration that this version has. A new cluster needs none.
-pub const MIGRATION_LAST: &str = "1";
 /// The annotation of a namespace that a migration has labelled `privileged`. An administrator removes it to agree.
 pub(crate) const LABELLED_BY_UPGRADE: &str = "bosun.dev/labelled-by-upgrade";
 /// With the value [`ACCEPT`], this label lets the pods of a namespace run without isolation that they ask for.

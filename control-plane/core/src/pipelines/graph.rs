@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, Job};
 
-use super::{PIPELINES_FORMAT, Pipeline};
+use super::Pipeline;
 use crate::job_dependencies::cycle_from;
 use crate::kinds::cron_job::{self, predecessors};
 use crate::state::Snapshot;
@@ -32,7 +32,7 @@ impl<'a> Membership<'a> {
     /// `cron_job` may be newer than the snapshot.
     pub fn of(snapshot: &'a Snapshot, cron_job: &'a Arc<CronJob>) -> Self {
         let waits = !predecessors(cron_job).is_empty();
-        if !is_linked(snapshot, cron_job) || snapshot.entry_format() < PIPELINES_FORMAT {
+        if !is_linked(snapshot, cron_job) {
             return Self::Alone;
         }
         let all = connected(snapshot, cron_job, |_| true);

@@ -29,9 +29,6 @@ pub use run::{RunState, StepState};
 use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOBS_KEPT};
 use crate::kinds::job::{JobOutcome, Predecessor};
 
-/// The entry format from which all servers know pipelines and triggers. An older leader would start each step by itself.
-pub const PIPELINES_FORMAT: u32 = 6;
-
 /// CronJobs that run together. With the blocked ones, they are two or more.
 #[derive(Debug)]
 pub struct Pipeline<'a> {

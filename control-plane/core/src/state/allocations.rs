@@ -18,6 +18,8 @@ use crate::kinds::{node, pod, service};
 
 /// The first format of entries whose readers all obey [`LOAD_BALANCER_ANNOTATION`].
 const BALANCER_SWITCH_FORMAT: u32 = 9;
+/// Entries of earlier formats take [`service::DNS_SERVICE`] for a user's.
+const DNS_SERVICE_FORMAT: u32 = 8;
 
 /// Something that only one object may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,7 +149,7 @@ impl Snapshot {
 
     /// Whether this is the cluster's own Service for the name server.
     pub fn is_name_server(&self, service: &Service) -> bool {
-        self.entry_format() >= service::DNS_SERVICE_FORMAT
+        self.entry_format() >= DNS_SERVICE_FORMAT
             && self
                 .ranges()
                 .is_some_and(|ranges| service::is_name_server(service, ranges))

@@ -7,7 +7,6 @@ use super::omitted_parts::{self, created, stored_at};
 use super::requests::{CompletedRequest, RequestId};
 use super::snapshot::Snapshot;
 use super::write::{Command, Write};
-use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 
 /// The newest version of the rules for reading and applying entries. Raise it with every change that an older program
 /// would apply differently without noticing, for example a new field that is a precondition.
@@ -48,6 +47,8 @@ pub const ENTRY_FORMAT: u32 = 10;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;
+/// From this format on, a count adds to `status.nodeLosses`.
+const NODE_LOSSES_FORMAT: u32 = 6;
 /// The most bytes that a write takes besides its object: two names of 253 bytes, a namespace of 63, a uid and some numbers.
 const WRITE_BYTES_MAX: usize = 700;
 

@@ -10,7 +10,7 @@ use super::snapshot::Snapshot;
 use super::write::version_of;
 
 /// States can be compared after an entry of this format or a later one.
-pub const DIGEST_FORMAT: u32 = 6;
+const DIGEST_FORMAT: u32 = 6;
 
 /// The newest format that a state has applied, from [`DIGEST_FORMAT`] on. No older release can apply such an entry, so all servers record the
 /// same.

@@ -45,7 +45,7 @@ pub use allocations::Allocation;
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
 pub use creation_limit::CreationLimit;
 pub use deletion_limit::DeletionLimit;
-pub use digest::{DIGEST_FORMAT, write_digested};
+pub use digest::write_digested;
 pub use history::{Change, History, TooOld};
 pub use machine::{Machine, bound};
 pub use measurements::{Measurement, Measurements};
@@ -59,7 +59,7 @@ pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
 pub use snapshot::Snapshot;
 pub use unassigned_pods::Backlog;
 pub use unassigned_pods::BacklogPart;
-pub use used_keys::{USED_KEYS_FORMAT, UsedKey};
+pub use used_keys::UsedKey;
 pub use waiting_pods::WaitingPods;
 pub use write::{Command, Outcome, Reason, Rejection, Write};
 

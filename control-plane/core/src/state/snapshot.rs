@@ -107,15 +107,24 @@ impl Snapshot {
     }
 
     /// The format of the last entry that was applied, so one that every server reads. A decision checks it before it writes
-    /// something that older servers would drop or misread.
+    /// something that servers of the last release would drop or misread.
     pub fn entry_format(&self) -> u32 {
         self.entry_format
     }
 
-    /// Whether the objects of an upgraded cluster are not migrated yet. Until they are, rules that would stop their pods do not apply.
+    /// The number of the last migration that is complete; `None` in a new cluster, which needs none.
+    pub fn migration(&self) -> Option<usize> {
+        let settings = self.get(&Key::new(Kind::Namespace, "", SETTINGS_NAMESPACE))?;
+        let recorded = settings.metadata().annotations.get(MIGRATION_ANNOTATION);
+        // 0.6.0 records no number, and has made the change of the first migration.
+        Some(recorded.and_then(|number| number.parse().ok()).unwrap_or(1))
+    }
+
+    /// Whether the rules of confinement and isolation would still stop pods of stored workloads, and so do not apply yet.
     pub fn awaits_migration(&self) -> bool {
-        let settings = self.get(&Key::new(Kind::Namespace, "", SETTINGS_NAMESPACE));
-        settings.is_some_and(|settings| !settings.metadata().annotations.contains_key(MIGRATION_ANNOTATION))
+        /// The number of the last migration that these rules need.
+        const NEEDED: usize = 6;
+        self.migration().is_some_and(|number| number < NEEDED)
     }
 
     pub(super) fn set_entry_format(&mut self, format: u32) {

@@ -14,8 +14,6 @@ use imbl::{OrdMap, Vector};
 use super::codec::UnreadableCommand;
 use crate::kinds::job::{self, JobOutcome};
 
-/// Entries can use keys from this format on.
-pub const USED_KEYS_FORMAT: u32 = 7;
 /// How many keys of a namespace are kept. The oldest go first.
 const KEYS_MAX: usize = 100_000;
 /// How long a key is kept.

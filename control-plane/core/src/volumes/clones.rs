@@ -14,8 +14,6 @@ use super::matching::{gets_volume_with_pod, suitable_volumes};
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::{Change, Snapshot};
 
-/// The first format of entries whose readers all know clones and `ephemeral` volumes.
-pub const FORMAT: u32 = 8;
 /// The annotation of a clone that says for how long the writers of its source may be frozen.
 pub const FREEZE_SECONDS: &str = "bosun.dev/freeze-seconds";
 const FREEZE_SECONDS_DEFAULT: u32 = 10;
@@ -43,9 +41,6 @@ pub fn source<'a>(
     let Some(name) = source_name(claim).filter(|_| gets_new_directory(snapshot, claim)) else {
         return Ok(None);
     };
-    if snapshot.entry_format() < FORMAT {
-        return Err("spec.dataSource needs newer servers; upgrade all of them".into());
-    }
     if !names_claim_of_own_namespace(claim) {
         return Err("spec.dataSource has to be a PersistentVolumeClaim of the same namespace; create the claim again with such a source, or with none".into());
     }
@@ -69,9 +64,6 @@ pub(super) fn obstacle(
     claim: &PersistentVolumeClaim,
     volume: &PersistentVolume,
 ) -> Option<String> {
-    if snapshot.entry_format() < FORMAT {
-        return Some("some servers are too old; upgrade all of them".into());
-    }
     let is_local = persistent_volume::is_provisioned(volume);
     let creates_volumes = if is_local {
         storage_class::is_local

@@ -4,7 +4,6 @@ use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::volumes::claims_of;
 use bosun_proto::{Resource, Time};
 
-use super::clones::FORMAT;
 use crate::kinds::controller_of;
 use crate::state::Snapshot;
 
@@ -48,12 +47,6 @@ pub fn claims_due_at(snapshot: &Snapshot, pod: &Pod) -> Option<Time> {
 }
 
 /// Why a pod waits whose claim of this name does not exist.
-pub(super) fn why_missing(snapshot: &Snapshot, name: &str) -> String {
-    if snapshot.entry_format() < FORMAT {
-        "ephemeral volumes need newer servers; upgrade all of them".into()
-    } else {
-        format!(
-            "persistentvolumeclaim {name:?} of an ephemeral volume was not created; the pod's Events say why"
-        )
-    }
+pub(super) fn why_missing(name: &str) -> String {
+    format!("persistentvolumeclaim {name:?} of an ephemeral volume was not created; the pod's Events say why")
 }

@@ -13,8 +13,6 @@ pub use crate::kinds::persistent_volume_claim::ADOPT;
 use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::Snapshot;
 
-/// The first format of entries whose readers all know generations.
-pub const FORMAT: u32 = 9;
 /// The annotation of a volume with the number of its generation.
 pub const GENERATION: &str = "bosun.dev/generation";
 /// The type of the condition that a claim has while its volume has [`NEWER`].

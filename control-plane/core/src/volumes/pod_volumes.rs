@@ -111,7 +111,7 @@ impl PodVolumes {
     fn add(&mut self, snapshot: &Snapshot, pod: &Pod, key: &Key) -> Result<(), String> {
         let name = &key.name;
         let Some(claim) = snapshot.find_key::<PersistentVolumeClaim>(key) else {
-            return why_missed(snapshot, pod, name).map_or(Ok(()), Err);
+            return why_missed(pod, name).map_or(Ok(()), Err);
         };
         generations::check(snapshot, claim)?;
         maintenance::check(snapshot, claim, pod)?;
@@ -429,11 +429,11 @@ impl PodVolumes {
 
 /// Why the pod waits for a claim that does not exist. Versions that knew no claims ran pods that do not use theirs, and manifests
 /// from that time still have to work.
-fn why_missed(snapshot: &Snapshot, pod: &Pod, claim: &str) -> Option<String> {
+fn why_missed(pod: &Pod, claim: &str) -> Option<String> {
     if ephemeral::is_named(pod, claim) {
         // The scheduler's placeholders have no name, and never get claims.
         let is_stored = !pod.metadata().name.is_empty();
-        (is_stored && is_used(pod, claim)).then(|| ephemeral::why_missing(snapshot, claim))
+        (is_stored && is_used(pod, claim)).then(|| ephemeral::why_missing(claim))
     } else {
         (is_used(pod, claim) || pod::has_revision(pod))
             .then(|| format!("persistentvolumeclaim {claim:?} not found"))

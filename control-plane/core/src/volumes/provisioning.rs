@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use bosun_proto::Resource;
 use bosun_proto::core_v1::PersistentVolumeClaim;
 use bosun_proto::storage_v1::StorageClass;
-use bosun_proto::{Kind, Resource};
 
 use super::classes::class_of;
 use crate::kinds::{persistent_volume_claim, storage_class};
@@ -23,8 +23,7 @@ pub(super) fn external_class<'a>(
     snapshot: &'a Snapshot,
     claim: &PersistentVolumeClaim,
 ) -> Option<&'a Arc<StorageClass>> {
-    let is_possible = persistent_volume_claim::spec(claim).volume_name.is_empty()
-        && snapshot.entry_format() >= Kind::CsiNode.info().entry_format;
+    let is_possible = persistent_volume_claim::spec(claim).volume_name.is_empty();
     class_of(snapshot, claim).filter(|class| is_possible && storage_class::is_external(class))
 }
 

@@ -302,19 +302,6 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
-        component: "backup-conversion-controller",
-        creates: &[],
-        removes: Some(&[]),
-        changes: &[(
-            Some(Kind::CronJob),
-            &[
-                "spec.jobTemplate.spec.template.spec.containers",
-                "metadata.generation",
-            ],
-        )],
-        counts: false,
-    },
-    Rights {
         component: "attachdetach-controller",
         creates: &[Kind::VolumeAttachment],
         removes: Some(&[Kind::VolumeAttachment]),

@@ -401,21 +401,3 @@ fn kube_dns_gives_way_to_a_users_service_and_to_a_quota() {
         assert_eq!(kube_dns(&mut fixture, "").as_deref(), expected);
     }
 }
-
-#[test]
-fn kube_dns_waits_for_the_upgrade_of_all_servers() {
-    let mut fixture = Fixture::default();
-    fixture.record_ranges(Ranges::DEFAULT);
-    let mut machine = Machine::new(fixture.snapshot());
-    for (format, expected) in [(7, false), (8, true)] {
-        let commands = Vec::new();
-        machine
-            .apply(bosun_proto::log::Entry { commands, format })
-            .unwrap();
-        let writes = writes(&machine.snapshot(), Ranges::DEFAULT, &[]);
-        assert_eq!(
-            writes.iter().any(|write| &*write.key().name == "kube-dns"),
-            expected
-        );
-    }
-}

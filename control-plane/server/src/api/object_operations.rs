@@ -7,7 +7,7 @@ use bosun_core::admission::{
 use bosun_core::managed_fields::{FieldManager, STATUS};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
-use bosun_core::state::{NO_REQUEST, Outcome, Reason, RequestId, Snapshot, USED_KEYS_FORMAT, Write};
+use bosun_core::state::{NO_REQUEST, Outcome, Reason, RequestId, Snapshot, Write};
 use bosun_proto::{Key, Object, Time};
 use serde_json::json;
 use tokio::time::Instant;
@@ -128,10 +128,8 @@ impl Operations {
             dry_run: false,
             steps: Steps::Create(&|_, _| Ok((job.clone(), Vec::new())), &|snapshot, job, now| {
                 let mut admitted = self.admit_creation(snapshot, job, now)?;
-                if self.replica().raft().entry_format() >= USED_KEYS_FORMAT {
-                    let (job, job_uid) = (admitted.object.key(), admitted.object.metadata().uid.clone());
-                    admitted.writes.push(Write::UseKey { job, job_uid });
-                }
+                let (job, job_uid) = (admitted.object.key(), admitted.object.metadata().uid.clone());
+                admitted.writes.push(Write::UseKey { job, job_uid });
                 Ok(admitted)
             }),
         };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
-use bosun_core::state::{DIGEST_FORMAT, ENTRY_FORMAT, Snapshot, write_digested};
+use bosun_core::state::{ENTRY_FORMAT, Snapshot, write_digested};
 use bosun_host::Host;
 use bosun_proto::api::{DescribeResponse, StateDigest};
 use bosun_proto::{Kind, log};
@@ -105,7 +105,7 @@ impl StateComparison {
             Some(latest) => latest.versions != versions && latest.at.elapsed() >= INTERVAL + for_objects,
         };
         let format = members.entry_format().min(ENTRY_FORMAT);
-        if !is_due || members.servers.len() < 2 || format < DIGEST_FORMAT {
+        if !is_due || members.servers.len() < 2 || self.replica.has_old_entries() {
             return latest;
         }
         let commands = Vec::new();

@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::job_records::{ended_since, version_of};
-use bosun_core::kinds::cron_job::RUNS_FORMAT;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::Key;
@@ -197,7 +196,7 @@ impl JobRecords {
         snapshot: SharedValue<Snapshot>,
     ) -> FindJobRecordsResponse {
         let version = snapshot.version();
-        if !request.with_due_times || snapshot.entry_format() < RUNS_FORMAT {
+        if !request.with_due_times {
             drop(snapshot);
             return self.find(request, version).await;
         }

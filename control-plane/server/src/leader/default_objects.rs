@@ -1,6 +1,4 @@
-//! Creates the default roles and the first StorageClass once the cluster can store them. During an upgrade, that is when the last
-//! server reads their kinds; the leader may have been elected long before. Also gives each namespace its ServiceAccount and the
-//! certificate of the servers, and migrates the objects of an upgraded cluster.
+//! Creates the default roles and the first StorageClass. Also gives each namespace its ServiceAccount and the certificate of the servers.
 
 use std::future;
 use std::time::Duration;
@@ -9,7 +7,7 @@ use bosun_core::access::rbac;
 use bosun_core::admission::default_account;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Outcome, Snapshot, Write};
-use bosun_core::{migration, root_ca, volumes};
+use bosun_core::{root_ca, volumes};
 use bosun_host::Host;
 
 use super::execute_plan::complete;
@@ -23,7 +21,7 @@ const NAMESPACES_PAUSE: Duration = Duration::from_millis(200);
 
 /// Runs until the caller drops it. A server without a keyring has no `authority_certificate`.
 pub(super) async fn run(replica: &Replica, host: &Host, authority_certificate: Option<&str>) {
-    tokio::join!(create_once(replica, host), migrate(replica, host), async {
+    tokio::join!(create_once(replica, host), async {
         let mut snapshots = replica.subscribe();
         loop {
             snapshots.mark_unchanged();
@@ -46,16 +44,6 @@ async fn create_once(replica: &Replica, host: &Host) {
     for missing in missing {
         while !are_stored(replica, host, missing).await {
             tokio::time::sleep(RETRY_PAUSE).await;
-        }
-    }
-}
-
-async fn migrate(replica: &Replica, host: &Host) {
-    while replica.snapshot().awaits_migration() {
-        if replica.raft().entry_format() < migration::FORMAT
-            || !are_stored(replica, host, migration::writes).await
-        {
-            tokio::time::sleep(NAMESPACES_PAUSE).await;
         }
     }
 }

@@ -10,9 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_controllers::queue::{Item, WorkQueue};
-use bosun_controllers::{
-    CONTROLLERS, Controller, cron_job, garbage_collection, job, namespace, taint_eviction, ttl,
-};
+use bosun_controllers::{CONTROLLERS, Controller, cron_job, job, namespace, taint_eviction, ttl};
 use bosun_core::access;
 use bosun_core::admission::priority;
 use bosun_core::plan::Plan;
@@ -105,28 +103,20 @@ pub(super) async fn run(
     }
 }
 
-/// Creates the namespaces and priority classes that every cluster has, and the invitations of a new one. Before that, it keeps
-/// objects from being deleted because of an upgrade.
+/// Creates the namespaces and priority classes that every cluster has, and the invitations of a new one.
 async fn bootstrap(replica: &Replica, host: &Host, invitations: &[Invitation]) {
     loop {
         let snapshot = replica.snapshot();
-        let mut plan = Plan {
-            writes: garbage_collection::releases_after_upgrade(&snapshot),
-            ..Plan::default()
-        };
-        let is_last = plan.writes.is_empty();
-        if is_last {
-            plan.writes.extend(namespace::bootstrap(&snapshot, replica.now()));
-            plan.writes.extend(priority::bootstrap(&snapshot));
-            plan.writes.extend(access::bootstrap(&snapshot, invitations));
-        }
+        let mut plan = Plan::default();
+        plan.writes.extend(namespace::bootstrap(&snapshot, replica.now()));
+        plan.writes.extend(priority::bootstrap(&snapshot));
+        plan.writes.extend(access::bootstrap(&snapshot, invitations));
         if plan.writes.is_empty() {
             return;
         }
         complete(&mut plan, replica, host);
         match replica.propose(plan.writes).await {
-            Ok(Outcome::Applied(_)) if is_last => return,
-            Ok(Outcome::Applied(_)) => {}
+            Ok(Outcome::Applied(_)) => return,
             Ok(Outcome::Rejected(rejection)) => {
                 tracing::debug!(?rejection, "deciding about the first objects again");
             }
@@ -453,7 +443,7 @@ mod tests {
         });
         assert!(matches!(outcome, Outcome::Applied(_)));
         let mut driver = Driver::new(replica.clone(), host, routine_events, webhooks);
-        for (format, is_idle) in [(7, false), (7, true), (8, false)] {
+        for (format, is_idle) in [(9, false), (9, true), (10, false)] {
             let commands = Vec::new();
             machine.apply(Entry { commands, format }).unwrap();
             driver.observe(&machine.snapshot());

@@ -5,6 +5,7 @@ mod default_objects;
 mod driver;
 mod execute_plan;
 mod measurements;
+mod migrations;
 mod network;
 mod pace;
 mod plan_reviews;
@@ -18,8 +19,10 @@ use std::sync::Arc;
 
 use bosun_controllers::node_lifecycle;
 use bosun_core::network::RangeSettings;
+use bosun_core::state::ENTRY_FORMAT;
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;
+use bosun_proto::minimum_version::ENTRY_FORMAT_MIN;
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
@@ -82,7 +85,14 @@ pub(crate) async fn run(
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
             () = NodeMonitor::new(&replica, &sessions, &*host.clock, &execute_for_nodes).run(&settings) => {}
-            () = driver::run(&replica, &sessions, &host, &routine_events, &reviews, &from_keyring.invitations) => {}
+            () = async {
+                migrations::run(&replica, &host, &routine_events, ENTRY_FORMAT_MIN).await;
+                // The other migrations wait for the upgrade of the last server, and the controllers must not.
+                tokio::join!(
+                    driver::run(&replica, &sessions, &host, &routine_events, &reviews, &from_keyring.invitations),
+                    migrations::run(&replica, &host, &routine_events, ENTRY_FORMAT)
+                );
+            } => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
             () = default_objects::run(&replica, &host, certificate) => {}

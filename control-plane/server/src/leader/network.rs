@@ -3,7 +3,6 @@
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
-use bosun_controllers::garbage_collection;
 use bosun_core::network::{self, RangeSettings};
 use bosun_core::state::{Snapshot, Write};
 use bosun_host::Host;
@@ -39,11 +38,10 @@ pub(super) async fn run(replica: &Replica, host: &Host, settings: RangeSettings)
                 }
                 recorded.unwrap_or(Ranges::DEFAULT)
             });
-        if replica.raft().entry_format() >= Kind::Service.info().entry_format
-            && are_stored(replica, host, |snapshot| {
-                writes(replica, snapshot, recorded, ranges)
-            })
-            .await
+        if are_stored(replica, host, |snapshot| {
+            writes(replica, snapshot, recorded, ranges)
+        })
+        .await
             && recorded.is_some_and(|recorded| recorded != ranges)
         {
             tracing::info!(pods = %ranges.pods, services = %ranges.services, "changed the address ranges");
@@ -56,14 +54,6 @@ pub(super) async fn run(replica: &Replica, host: &Host, settings: RangeSettings)
 fn writes(replica: &Replica, snapshot: &Snapshot, recorded: Option<Ranges>, ranges: Ranges) -> Vec<Write> {
     if snapshot.ranges() != recorded {
         return Vec::new();
-    }
-    // After the first Service, garbage collection could no longer tell that an upgrade has brought the kind.
-    let releases = recorded.map_or_else(
-        || garbage_collection::releases_after_upgrade(snapshot),
-        |_| Vec::new(),
-    );
-    if !releases.is_empty() {
-        return releases;
     }
     let members = replica.raft().members().servers;
     let mut servers: Vec<SocketAddrV4> = members

@@ -106,10 +106,6 @@ impl ImageTransfers {
         if first.size_bytes < 1 {
             return Err(Refusal::BadField("size_bytes", "must be at least 1".into()));
         }
-        if self.replica.raft().entry_format() < Kind::LoadedImage.info().entry_format {
-            let problem = "a server is too old for loaded images: upgrade all that `bosun servers` lists";
-            return Err(Refusal::BadRequest(problem.into()));
-        }
         let snapshot = self.replica.snapshot();
         if snapshot.find::<Namespace>("", &first.namespace).is_none() {
             return Err(Refusal::NotFound(Key::new(Kind::Namespace, "", &first.namespace)));

@@ -19,6 +19,7 @@ use std::sync::atomic::AtomicU64;
 use bosun_core::state::{Command, NO_REQUEST, Outcome, RequestId, Snapshot, Write};
 use bosun_host::Host;
 use bosun_proto::Time;
+use bosun_proto::minimum_version::ENTRY_FORMAT_MIN;
 use bosun_raft::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, StartError};
 use tokio::sync::watch;
 
@@ -209,12 +210,39 @@ impl Replica {
     pub(crate) async fn propose_for(
         &self,
         request_id: RequestId,
-        mut writes: Vec<Write>,
+        writes: Vec<Write>,
     ) -> Result<Outcome, ProposeError> {
+        if self.has_old_entries() {
+            let outdated = self.server_before(ENTRY_FORMAT_MIN);
+            return Err(
+                outdated.map_or(ProposeError::NoLeader, |server| ProposeError::ServerTooOld {
+                    server,
+                }),
+            );
+        }
+        self.submit(request_id, writes).await
+    }
+
+    /// Whether the last entry is older than the minimum format. Such a state takes only [`Self::propose_first`].
+    pub(crate) fn has_old_entries(&self) -> bool {
+        self.snapshot().entry_format() < ENTRY_FORMAT_MIN
+    }
+
+    /// Proposes the command that begins the migrations.
+    pub(crate) async fn propose_first(&self, writes: Vec<Write>) -> Result<Outcome, ProposeError> {
+        self.submit(NO_REQUEST, writes).await
+    }
+
+    async fn submit(&self, request_id: RequestId, mut writes: Vec<Write>) -> Result<Outcome, ProposeError> {
         if !*self.accepting.borrow() {
             return Err(ProposeError::ClusterForming);
         }
-        if let Some(server) = self.server_without_kind(&writes) {
+        // Decisions follow today's rules, so they must not be applied by those of an older format.
+        if let Some(server) = self.server_before(ENTRY_FORMAT_MIN) {
+            return Err(ProposeError::ServerTooOld { server });
+        }
+        let formats = writes.iter().map(|write| write.kind().info().entry_format);
+        if let Some(server) = formats.max().and_then(|format| self.server_before(format)) {
             return Err(ProposeError::KindTooNew { server });
         }
         writes.iter_mut().for_each(Write::cut_times);
@@ -226,10 +254,8 @@ impl Replica {
         timed("commit", self.proposer.propose(command)).await
     }
 
-    /// The name of a server that does not know a kind in these writes.
-    fn server_without_kind(&self, writes: &[Write]) -> Option<String> {
-        let formats = writes.iter().map(|write| write.kind().info().entry_format);
-        let needed = formats.max()?;
+    /// The name of a server that does not read this entry format.
+    fn server_before(&self, needed: u32) -> Option<String> {
         // Nearly always. Saves the copy of the members.
         if needed <= self.raft.entry_format() {
             return None;

@@ -1,7 +1,6 @@
 //! Owns `bosun apply`: each manifest is sent whole, and the server merges it (server-side apply). What this program has applied
 //! before and a manifest no longer has is removed; fields that others have set to other values are overwritten.
 
-mod older_server;
 mod prune;
 mod told_warnings;
 
@@ -182,12 +181,6 @@ pub async fn apply(
                 .collect(),
             object: applied.object,
         },
-        Err(error) if error.is_unknown_call() && conflicts == Conflicts::Refuse => {
-            bail!(
-                "the server is older than this program and always changes what others have set; leave out --server-side, or upgrade it"
-            )
-        }
-        Err(error) if error.is_unknown_call() => older_server::apply(client, &manifest, dry_run).await?,
         Err(error) if error.is_conflict() && manifest.is_copy() => return Err(outdated(&error.to_string())),
         Err(error) => return Err(error.into()),
     };

@@ -10,7 +10,7 @@ use crate::output::names::reference;
 use crate::output::table::Table;
 use crate::output::terminal::{print_line, print_lines};
 use crate::target::{self, Target};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use bosun_client::{ApiError, Client};
 use bosun_core::job_records;
 use bosun_core::kinds::age;
@@ -79,7 +79,7 @@ impl Args {
         )
     }
 
-    /// Whether a run that was due and has ended at these times is in the period. Older servers ignore the period in a request.
+    /// Whether a run that was due and has ended at these times is in the period.
     fn includes(&self, due: &str, end: Option<Time>, now: Time) -> bool {
         let (since, until) = self.period(now);
         end.is_none_or(|end| Some(end) >= since) && until.is_none_or(|until| due.parse().ok() <= Some(until))
@@ -142,23 +142,15 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Some((_, name)) => request.job.clone_from(name),
         None => {}
     }
+    if args.due_times || args.since.is_some() || args.until.is_some() {
+        crate::minimum_version::require(&client).await?;
+    }
     let found = if args.failed {
         failed_runs(&client, request).await
     } else {
         client.job_records(request).await
     };
-    let mut found = match found {
-        Err(error) if error.is_unknown_call() => {
-            bail!("the server is older than this program and keeps no history; upgrade it")
-        }
-        found => found?,
-    };
-    if args.due_times && !found.has_due_times {
-        bail!("a server of an older release is left, and keeps no account of due times; upgrade it first");
-    }
-    found
-        .records
-        .retain(|record| args.includes(&record.due_time, record.end_time, now));
+    let found = found?;
     if found.records.is_empty()
         && let Some((kind, name)) = &owner
         && !args.all_namespaces

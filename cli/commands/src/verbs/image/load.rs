@@ -28,9 +28,6 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
     let mut upload = Box::pin(client.upload_image(&parts));
     let mut images = loop {
         match timeout(PROGRESS_INTERVAL, &mut upload).await {
-            Ok(Err(error)) if error.is_unknown_call() => {
-                bail!("the server is too old for loaded images: upgrade all servers")
-            }
             Ok(images) => break images?,
             Err(_) => lines.draw(vec![archive.progress()]),
         }

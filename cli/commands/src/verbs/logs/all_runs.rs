@@ -20,7 +20,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::search::Search;
 use super::{Args, gaps, owners, past_run};
-use crate::verbs::container_runs;
 use crate::verbs::ownership::{pod_controllers, pods_of};
 
 /// How many runs are read at once. The server holds each one that comes from the archive in memory.
@@ -120,7 +119,7 @@ async fn retained(
     let gone = owners.is_empty().then(|| (key.clone(), String::new()));
     let mut retained_logs = Vec::new();
     for (key, uid) in present.chain(gone).chain(past) {
-        let kept = container_runs::retained(client, &key, &uid).await?;
+        let kept = client.retained_runs(&key, &uid).await?;
         if kept.more {
             context
                 .terminal
@@ -147,7 +146,7 @@ async fn gather(
             let lines = if known.tail.as_ref().is_some_and(is_enough) {
                 Ok(None)
             } else {
-                read(context, client, &run, &known, args).await
+                read(context, client, &run, &known, args).await.map(Some)
             };
             (run, known, lines)
         });
@@ -258,38 +257,31 @@ fn last_runs(pod: &Pod) -> impl Iterator<Item = Run> {
     })
 }
 
-/// The output of a run; `None` if the server is too old to be asked for it.
+/// The output of a run.
 async fn read(
     context: &CommandContext,
     client: &Client,
     (uid, container, run): &Run,
     known: &Known<'_>,
     args: &Args,
-) -> Result<Option<Bytes>, ApiError> {
+) -> Result<Bytes, ApiError> {
     let options = LogOptions {
         timestamps: true,
         since_seconds: args.since_seconds(),
         ..LogOptions::of(context.namespace(), known.pod_name(), container)
     };
-    let mut output = if let Some(pod) = known.pod {
-        container_runs::open(client, options, uid, pod.metadata().creation_timestamp, *run).await?
-    } else {
-        let request = RunLogsRequest {
-            logs: Some(options.into()),
-            pod_uid: uid.clone(),
-            run: *run,
-            pod_created_at: None,
-        };
-        match client.run_logs(request).await {
-            Err(error) if container_runs::may_be_old_server(&error) => return Ok(None),
-            opened => opened?,
-        }
+    let request = RunLogsRequest {
+        logs: Some(options.into()),
+        pod_uid: uid.clone(),
+        run: *run,
+        pod_created_at: known.pod.and_then(|pod| pod.metadata().creation_timestamp),
     };
+    let mut output = client.run_logs(request).await?;
     let mut lines = BytesMut::new();
     while let Some(piece) = output.next().await? {
         lines.extend_from_slice(&piece);
     }
-    Ok(Some(lines.freeze()))
+    Ok(lines.freeze())
 }
 
 /// A line, and which output it is from.

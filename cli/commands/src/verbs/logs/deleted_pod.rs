@@ -1,7 +1,6 @@
 //! `bosun logs` for a pod that is gone: the logs that the servers have retained.
 
 use crate::command_context::CommandContext;
-use crate::verbs::container_runs;
 use anyhow::Result;
 use bosun_client::Client;
 use bosun_proto::api::Tail;
@@ -16,7 +15,7 @@ use super::DEFAULT_CONTAINER;
 /// containers ended.
 pub(super) async fn pod(context: &CommandContext, client: &Client, name: &str) -> Result<Option<Pod>> {
     let key = Key::new(Kind::Pod, context.namespace(), name);
-    let retained_logs = container_runs::retained(client, &key, "").await?.tails;
+    let retained_logs = client.retained_runs(&key, "").await?.tails;
     if retained_logs.is_empty() {
         return Ok(None);
     }

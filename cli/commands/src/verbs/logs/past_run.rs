@@ -3,7 +3,6 @@
 use super::deleted_pod::{describe_end, pod_from_logs};
 use crate::command_context::CommandContext;
 use crate::output::names::reference;
-use crate::verbs::container_runs;
 use bosun_client::{ApiError, Client};
 use bosun_core::kinds::job::JobOutcome;
 use bosun_proto::api::{FindJobRecordsRequest, Tail};
@@ -49,7 +48,7 @@ pub(super) async fn pods(
     failed: Option<&String>,
 ) -> Result<Option<Vec<Arc<Pod>>>, ApiError> {
     let mut by_pod: BTreeMap<String, Vec<Tail>> = BTreeMap::new();
-    for tail in container_runs::retained(client, controller, "").await?.tails {
+    for tail in client.retained_runs(controller, "").await?.tails {
         by_pod.entry(tail.pod_uid.clone()).or_default().push(tail);
     }
     let mut pods: Vec<Vec<Tail>> = by_pod.into_values().collect();

@@ -2,9 +2,9 @@
 //! after a broken connection.
 
 use super::progress::Source;
-use crate::verbs::container_runs;
 use bosun_client::{ApiError, Client, LogOptions};
 use bosun_core::kinds::pod::new_lines::{NewLines, NewOutput};
+use bosun_proto::api::RunLogsRequest;
 use bosun_proto::cursor::RunPosition;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -130,14 +130,13 @@ async fn copy(
         timestamps: true,
         ..LogOptions::of(&source.namespace, &source.pod, &source.container)
     };
-    let mut stream = container_runs::open(
-        client,
-        options,
-        &source.uid,
-        source.created,
-        source.run.unsigned_abs(),
-    )
-    .await?;
+    let request = RunLogsRequest {
+        logs: Some(options.into()),
+        pod_uid: source.uid.clone(),
+        run: source.run.unsigned_abs(),
+        pod_created_at: source.created,
+    };
+    let mut stream = client.run_logs(request).await?;
     let mut lines = NewLines::after(*position);
     loop {
         let chunk = stream.next().await?;

@@ -8,7 +8,6 @@ use crate::failure::Advice;
 use crate::output::line_prefix::Prefixer;
 use crate::output::terminal::{Colour, eprint_bytes, print_bytes};
 use crate::signals::Stop;
-use crate::verbs::container_runs::may_be_old_server;
 use crate::verbs::{pod_problems, restricted_container};
 use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
@@ -20,7 +19,7 @@ use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, Ru
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::pod_runtime::TETHER;
-use bosun_proto::{Key, Kind, Object};
+use bosun_proto::{Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -32,10 +31,6 @@ use tokio::time::{sleep, timeout};
 
 /// The exit code after Ctrl-C, as in a shell.
 const INTERRUPTED: u8 = 130;
-/// The size from which a runtime may rotate a log, and the most that it adds to each line.
-const ROTATION_BYTES: usize = 9_000_000;
-const LINE_OVERHEAD_BYTES: usize = 80;
-const LONG_OUTPUT: &str = "lines may be missing, because a node keeps only the end of long output; write it to a claim, and use `bosun cp`";
 /// How often to check whether a Job's pods can start at all.
 const START_CHECK_INTERVAL: Duration = Duration::from_secs(35);
 /// How long to wait for the Job's result after a command with `-i` has ended. The Job of an evicted pod may go on.
@@ -107,12 +102,7 @@ impl<'a> Follower<'a> {
             work: Some(Work::Manifest(job.to_string())),
             ..RunJobRequest::default()
         };
-        let started = match self.client.start_job(request).await {
-            Err(error) if error.is_unknown_call() => {
-                bail!("the servers are too old to run a command; upgrade them, or run a manifest")
-            }
-            started => started?,
-        };
+        let started = self.client.start_job(request).await?;
         let name = &started.name;
         self.context.warn_all(&format!("job/{name}"), &started.warnings);
         self.finish_or_cancel(name).await
@@ -240,7 +230,6 @@ impl<'a> Follower<'a> {
             name: name.to_owned(),
             cursor: String::new(),
         });
-        let mut log_sizes = LogSizes::default();
         let mut gaps = Gaps::default();
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
@@ -259,12 +248,7 @@ impl<'a> Follower<'a> {
                         self.tell_wait(name, progress.obstacle, told);
                     }
                 }
-                JobEvent::Output(output) => {
-                    self.print(&output)?;
-                    if log_sizes.reaches_rotation(&output) && self.has_old_server(name).boxed_local().await {
-                        terminal.warning(&format!("{subject}: {LONG_OUTPUT}"));
-                    }
-                }
+                JobEvent::Output(output) => self.print(&output)?,
                 JobEvent::Gap(_) if self.is_interactive => {}
                 JobEvent::Gap(gap) => {
                     terminal.warning(&format!("{subject}: the output is incomplete: {}", gap.message));
@@ -347,13 +331,6 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Whether the server is too old to report rotated output. Such a server also lacks the call for retained runs.
-    async fn has_old_server(self, name: &str) -> bool {
-        let job = Key::new(Kind::Job, self.context.namespace(), name);
-        let runs = self.client.retained_runs(&job, "").await;
-        runs.is_err_and(|error| may_be_old_server(&error))
-    }
-
     fn subject(self, name: &str) -> String {
         self.node
             .map_or_else(|| format!("job/{name}"), |node| format!("node {node}"))
@@ -419,22 +396,5 @@ impl<'a> Follower<'a> {
             );
         }
         self.context.terminal.error(&parts.join(": "));
-    }
-}
-
-/// About how large the log of each index is. An old server does not tell a slow reader that rotation has dropped lines.
-#[derive(Default)]
-struct LogSizes(BTreeMap<Option<i32>, usize>);
-
-impl LogSizes {
-    /// Counts more output. True once for each log, when it reaches [`ROTATION_BYTES`].
-    fn reaches_rotation(&mut self, output: &JobOutput) -> bool {
-        let size = self
-            .0
-            .entry(output.source.as_ref().and_then(|source| source.index))
-            .or_default();
-        let before = *size;
-        *size += output.text.len() + output.text.lines().count() * LINE_OVERHEAD_BYTES;
-        before < ROTATION_BYTES && *size >= ROTATION_BYTES
     }
 }

@@ -13,7 +13,7 @@ use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use crate::verbs::run_command::Follower;
 use anyhow::{Context as _, Result, bail};
-use bosun_client::{ApiError, Client, PatchKind, Written};
+use bosun_client::{Client, PatchKind, Written};
 use bosun_core::kinds::job::retry::manual_run;
 use bosun_core::kinds::persistent_volume::STORAGE;
 use bosun_core::kinds::{self, persistent_volume_claim};
@@ -151,12 +151,11 @@ struct Backup<'a> {
     facts: ClaimFacts,
     repository: Repository,
     stored: StoredCronJob,
-    /// The command of restic's container.
-    command: Vec<String>,
 }
 
 impl<'a> Backup<'a> {
     async fn prepare(context: &'a CommandContext, client: &'a Client, args: &'a Args) -> Result<Self> {
+        crate::minimum_version::require(client).await?;
         let namespace = context.namespace();
         let name = &args.claim;
         let claim = client.get_as::<PersistentVolumeClaim>(namespace, name).await?;
@@ -166,12 +165,7 @@ impl<'a> Backup<'a> {
             bail!(problem);
         }
         let stored = StoredCronJob::find_to_replace(client, namespace, name).await?;
-        let report = match Report::of(client, namespace).await {
-            Err(error) if error.downcast_ref().is_some_and(ApiError::is_not_found) => {
-                bail!("the servers are too old to back up volumes; upgrade them")
-            }
-            report => report?,
-        };
+        let report = Report::of(client, namespace).await?;
         let facts = report.claim(name).cloned();
         let facts = facts.with_context(|| {
             format!("pvc/{name} has no files, because it has no volume; see `bosun describe pvc {name}`")
@@ -179,11 +173,6 @@ impl<'a> Backup<'a> {
         if let Some(newer) = &facts.newer_generation {
             bail!(newer.explain(&claim));
         }
-        let command = if report.entry_format >= backups::FORMAT {
-            vec![SUPPLIED_COMMAND.to_owned()]
-        } else {
-            backups::command_of_1460f9f1()
-        };
         Ok(Self {
             context,
             client,
@@ -192,7 +181,6 @@ impl<'a> Backup<'a> {
             facts,
             repository,
             stored,
-            command,
         })
     }
 
@@ -260,7 +248,9 @@ impl<'a> Backup<'a> {
     /// The spec of a pod whose restic reads `data`.
     async fn pod_spec(&self, data: VolumeSource) -> Result<PodSpec> {
         let namespace = self.context.namespace();
-        let mut spec = self.repository.pod_spec(self.command.clone(), Some(data));
+        let mut spec = self
+            .repository
+            .pod_spec(vec![SUPPLIED_COMMAND.to_owned()], Some(data));
         // The data may be on a node that a taint reserves.
         pod_specs::tolerate(&mut spec, "NoSchedule");
         let container = &mut spec.containers[0];

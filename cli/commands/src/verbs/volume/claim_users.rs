@@ -95,7 +95,7 @@ impl ClaimUsers {
         }
     }
 
-    /// For a claim without pods, and for servers of 0.5.0.
+    /// For a claim without pods.
     fn place_without_scheduler(&self, filler: &mut PodSpec, to: Option<&str>) {
         if let Some(user) = self.newest_spec() {
             filler.node_selector.clone_from(&user.node_selector);
@@ -157,7 +157,7 @@ impl ClaimUsers {
     }
 }
 
-/// Where the claim's pod would run. Servers of 0.5.0 do not say.
+/// Where the claim's pod would run.
 async fn ask_scheduler(swap: &Swap<'_>, node: Option<&str>) -> Result<DataPlacement> {
     let query = url::form_urlencoded::Serializer::new(String::new())
         .extend_pairs([("claim", swap.name), ("node", node.unwrap_or_default())])
@@ -166,10 +166,7 @@ async fn ask_scheduler(swap: &Swap<'_>, node: Option<&str>) -> Result<DataPlacem
         "/apis/bosun.dev/v1/namespaces/{}/placement?{query}",
         swap.context.namespace()
     );
-    match swap.client.document(&path).await {
-        Err(error) if error.is_not_found() => Ok(DataPlacement::Anywhere),
-        answer => Ok(serde_json::from_value(answer?)?),
-    }
+    Ok(serde_json::from_value(swap.client.document(&path).await?)?)
 }
 
 /// The other claims that the writers of a claim write to, as far as the user may read pods.

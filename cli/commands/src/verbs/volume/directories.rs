@@ -64,12 +64,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 }
 
 async fn list(client: &Client, node: Option<&str>) -> Result<Vec<UnclaimedDirectory>> {
-    let mut report = match client.document("/apis/bosun.dev/v1/directories").await {
-        Err(error) if error.is_not_found() => {
-            bail!("the servers are too old to list directories; upgrade them")
-        }
-        report => report?,
-    };
+    let mut report = client.document("/apis/bosun.dev/v1/directories").await?;
     let mut directories: Vec<UnclaimedDirectory> = serde_json::from_value(report["items"].take())?;
     directories.retain(|directory| node.is_none_or(|node| node_name(node) == directory.generation.node));
     Ok(directories)

@@ -2,7 +2,7 @@
 
 use crate::output::age;
 use anyhow::Result;
-use bosun_client::{ApiError, Client};
+use bosun_client::Client;
 use bosun_core::volumes::ClaimFacts;
 use bosun_proto::Time;
 use serde::Deserialize;
@@ -12,17 +12,12 @@ use serde::Deserialize;
 #[serde(rename_all = "camelCase")]
 pub(super) struct Report {
     pub(super) items: Vec<ClaimFacts>,
-    /// The lines of the cluster's history, its own last. Servers of 0.5.0 send neither this nor the format.
-    #[serde(default)]
+    /// The lines of the cluster's history, its own last.
     pub(super) lines: Vec<String>,
-    #[serde(default)]
-    pub(super) entry_format: u32,
-    #[serde(default)]
     pub(super) is_rehearsal: bool,
 }
 
 impl Report {
-    /// Servers of 0.4.0 answer with NotFound.
     pub(super) async fn of(client: &Client, namespace: &str) -> Result<Self> {
         let path = format!("/apis/bosun.dev/v1/namespaces/{namespace}/claims");
         Ok(serde_json::from_value(client.document(&path).await?)?)
@@ -49,12 +44,9 @@ pub(in crate::verbs) async fn of(
     Ok(Report::of(client, namespace).await?.claim(claim).cloned())
 }
 
-/// The lines of the cluster's history, its own last. Old servers know none.
+/// The lines of the cluster's history, its own last.
 pub(super) async fn lines_of_history(client: &Client, namespace: &str) -> Result<Vec<String>> {
-    match Report::of(client, namespace).await {
-        Err(error) if error.downcast_ref().is_some_and(ApiError::is_not_found) => Ok(Vec::new()),
-        report => Ok(report?.lines),
-    }
+    Ok(Report::of(client, namespace).await?.lines)
 }
 
 /// The only node that reaches the data of a claim, if that is known.

@@ -2,7 +2,7 @@
 
 use bosun_core::cron::{Schedule, Zone};
 use bosun_core::kinds::cron_job::unstarted::{Cause, Hold, Stretch, Unstarted};
-use bosun_core::kinds::cron_job::{self, RUNS_FORMAT, since};
+use bosun_core::kinds::cron_job::{self, since};
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::scalars::Time;
 
@@ -54,9 +54,6 @@ impl CronJobContext<'_> {
 
 /// Stores the findings in all steps. While the same hold lasts and the schedule stands still, nothing changes.
 pub(super) fn update(context: &mut CronJobContext<'_>) {
-    if context.snapshot.entry_format() < RUNS_FORMAT {
-        return;
-    }
     let Findings {
         hold,
         lost_until,

@@ -1,7 +1,7 @@
 //! Updates the list of active Jobs, the last result, the time of the last success and the longest runs from the Jobs.
 
 use bosun_core::kinds::cron_job::longest_runs::LongestRuns;
-use bosun_core::kinds::cron_job::{self, RUNS_FORMAT, last_result};
+use bosun_core::kinds::cron_job::{self, last_result};
 use bosun_core::kinds::job::retry::INSTANTIATE;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::wrong_time::AHEAD_MAX_SECONDS;
@@ -58,7 +58,7 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
             }
         }
     }
-    if longest != known && context.snapshot.entry_format() >= RUNS_FORMAT {
+    if longest != known {
         longest.store(&mut context.wanted);
     }
 }

@@ -2,7 +2,6 @@
 
 use bosun_core::kinds::cron_job::triggers::{self, Trigger};
 use bosun_core::kinds::cron_job::{self, CatchUp, LAST_RESULT_ANNOTATION, Options, parameters};
-use bosun_core::pipelines::PIPELINES_FORMAT;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, Job};
 use chrono::{DateTime, Utc};
@@ -39,8 +38,7 @@ pub(super) fn start_next(context: &mut CronJobContext<'_>) {
     let Some((position, waiting)) = of_steps.find(|(_, waiting)| !waiting.is_empty()) else {
         return;
     };
-    let must_wait = context.snapshot.entry_format() < PIPELINES_FORMAT
-        || context.window.is_some()
+    let must_wait = context.window.is_some()
         || (context.spec().concurrency_policy != "Allow" && context.has_active_jobs())
         || create_job::has_too_many_waiting_jobs(context);
     if !must_wait

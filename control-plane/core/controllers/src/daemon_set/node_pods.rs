@@ -94,7 +94,7 @@ fn eligibility(snapshot: &Snapshot, spec: &PodSpec, need: ImageNeed, node: &Node
         return Eligibility::MustNotRun;
     }
     let of_class = runtime_class::of(snapshot, spec).and_then(|class| class.scheduling.as_ref());
-    let is_suited = (need != ImageNeed::Isolation || node::isolates_pods(node, snapshot.entry_format()))
+    let is_suited = (need != ImageNeed::Isolation || node::isolates_pods(node))
         && !node::lacks_runtime_class(node, need)
         && of_class.is_none_or(|class| bosun_scheduler::selects(&class.node_selector, None, node))
         && (!pod::lacks_image(spec) || node::runs_processes(node));

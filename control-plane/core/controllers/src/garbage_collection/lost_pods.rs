@@ -1,9 +1,7 @@
-//! Deletes the lost pods of ReplicaSets and ReplicationControllers when their node has nothing more to deliver. Also gives assumed ends
-//! to the pods that finished before the last server was upgraded.
+//! Deletes the lost pods of ReplicaSets and ReplicationControllers when their node has nothing more to deliver.
 
 use std::sync::Arc;
 
-use bosun_core::admission::pod_status;
 use bosun_core::kinds::{node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot};
@@ -16,13 +14,6 @@ use crate::{ownership, pod_changes};
 /// The time that a returning node gets, besides the pod's grace period, to learn of the loss and to deliver the end of the output. An
 /// agent that has learned of the loss also delivers after the deletion.
 const DELIVERY_SECONDS: i64 = 10;
-/// How often to check whether all servers are upgraded. No change of an object says so.
-const UPGRADE_CHECK_SECONDS: i64 = 10;
-
-/// True when [`reconcile`] may have something to do for this pod.
-pub(super) fn may_need_work(pod: &Pod) -> bool {
-    is_lost_replica(pod) || pod::lacks_ends(pod)
-}
 
 /// The lost pods of a node that has returned with this change.
 pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
@@ -42,20 +33,9 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
 /// Adds the next step for a pod to a plan that has no writes yet.
 pub(super) fn reconcile(plan: &mut Plan, snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) {
     match deletion_time(snapshot, pod, now) {
-        Some(due) if due <= now => {
-            pod_changes::delete(plan, pod, now);
-            return;
-        }
+        Some(due) if due <= now => drop(pod_changes::delete(plan, pod, now)),
         Some(due) => plan.requeue_at(due),
         None => {}
-    }
-    if !pod::lacks_ends(pod) {
-        return;
-    }
-    if snapshot.entry_format() < pod::ASSUMED_ENDS_FORMAT {
-        plan.requeue_at(now.plus_seconds(UPGRADE_CHECK_SECONDS));
-    } else {
-        plan.writes = pod_status::transition(snapshot, pod, pod.as_ref().clone(), now);
     }
 }
 
@@ -76,7 +56,7 @@ fn deletion_time(snapshot: &Snapshot, pod: &Pod, now: Time) -> Option<Time> {
     Some(since.plus_seconds(grace.saturating_add(DELIVERY_SECONDS)))
 }
 
-fn is_lost_replica(pod: &Pod) -> bool {
+pub(super) fn is_lost_replica(pod: &Pod) -> bool {
     let belongs_to = |kind| ownership::controller_key(kind, pod.metadata()).is_some();
     pod::is_lost(pod)
         && !pod::is_terminating(pod)

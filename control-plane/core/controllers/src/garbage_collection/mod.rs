@@ -7,7 +7,6 @@
 mod definitions;
 mod dependents;
 mod lost_pods;
-mod new_kinds;
 mod owners;
 mod pods_without_agent;
 
@@ -21,7 +20,6 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use crate::controller::Controller;
-pub use new_kinds::releases_after_upgrade;
 
 /// The source of the Events about owners.
 const NAME: &str = "garbage-collector";
@@ -120,7 +118,7 @@ fn may_need_work(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> boo
     definitions::is_undefined(snapshot, new)
         || Pod::from_object(new).is_some_and(|pod| {
             pods_without_agent::may_need_work(snapshot, old.and_then(Pod::from_object), pod)
-                || lost_pods::may_need_work(pod)
+                || lost_pods::is_lost_replica(pod)
         })
 }
 

@@ -95,9 +95,6 @@ impl Controller for PrefetchController {
             return plan;
         }
         plan.requeue_at(now.plus_seconds(REVIEW_SECONDS));
-        if snapshot.entry_format() < Kind::ImagePrefetch.info().entry_format {
-            return plan;
-        }
         match (stored, wanted(snapshot, key, workload, pod, now)) {
             (Some(stored), Some(wanted)) => plan.conclude(snapshot, stored, wanted),
             (None, Some(wanted)) => plan.writes.push(Write::Create(wanted)),

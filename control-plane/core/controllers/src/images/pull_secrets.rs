@@ -3,7 +3,6 @@
 //! Unlike Kubernetes, Bosun creates pods whose account does not exist yet. Such a pod would wait for its image for ever, only because
 //! its manifest came first in a folder. A key is a pod.
 
-use bosun_core::admission::default_account::ACCOUNT_IN_SPEC_FORMAT;
 use bosun_core::kinds::pod;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
@@ -39,8 +38,7 @@ impl Controller for PullSecretController {
 
     fn reconcile(&self, snapshot: &Snapshot, key: &Key, _: Time) -> Plan {
         let mut plan = Plan::default();
-        if snapshot.entry_format() >= ACCOUNT_IN_SPEC_FORMAT
-            && let Some(old) = snapshot.find_key::<Pod>(key).filter(|pod| lacks_secrets(pod))
+        if let Some(old) = snapshot.find_key::<Pod>(key).filter(|pod| lacks_secrets(pod))
             && let Some(account) =
                 snapshot.find::<ServiceAccount>(&key.namespace, pod::service_account_name(pod::spec(old)))
             && !account.image_pull_secrets.is_empty()

@@ -33,8 +33,7 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     let mut plan = Plan::default();
     for pod in context.closing.iter().filter(is_due).take(PODS_PER_PLAN) {
         let mut settled = pod.as_ref().clone();
-        let count =
-            counting::count_and_untrack(Some(context.job), &mut settled, context.snapshot.entry_format());
+        let count = counting::count_and_untrack(Some(context.job), &mut settled);
         plan.writes.extend(count.map(Write::Count));
         plan.writes.push(write_of(pod, settled));
     }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bosun_core::admission::deletion::{self, Propagation};
 use bosun_core::kinds;
-use bosun_core::kinds::namespace::{FINALIZER, MIGRATION_ANNOTATION, MIGRATION_LAST};
+use bosun_core::kinds::namespace::FINALIZER;
+use bosun_core::migrations;
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::core_v1::Namespace;
@@ -99,10 +100,7 @@ pub fn bootstrap(snapshot: &Snapshot, now: Time) -> Vec<Write> {
                 kinds::namespace::PRIORITY_SCOPE_ANNOTATION.into(),
                 "namespace".into(),
             );
-            settings
-                .metadata_mut()
-                .annotations
-                .insert(MIGRATION_ANNOTATION.into(), MIGRATION_LAST.into());
+            migrations::skip_all(settings);
         }
     }
     writes

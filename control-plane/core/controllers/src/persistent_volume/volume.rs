@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bosun_core::admission::deletion::{self, Propagation};
 use bosun_core::kinds::persistent_volume::{self, DELETE, DIRECTORY_FINALIZER, PROTECTION, RETAIN, phase};
-use bosun_core::kinds::{external_deletion, node, persistent_volume_claim};
+use bosun_core::kinds::{node, persistent_volume_claim};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::ephemeral;
@@ -23,10 +23,6 @@ pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now
         && deletes_directory(volume)
         && let Some(reason) = why_data_stays(snapshot, volume)
     {
-        retain(&mut next, &reason, &mut plan);
-    }
-    if external_deletion::breaks_promise(volume) {
-        let reason = format!("an earlier release has said that {DELETE} is treated like {RETAIN}");
         retain(&mut next, &reason, &mut plan);
     }
     if new_phase != persistent_volume::status(volume).phase {

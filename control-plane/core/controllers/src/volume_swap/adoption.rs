@@ -33,11 +33,7 @@ pub(super) fn decide(swap: &Swap<'_>) -> Option<Result<Plan, Obstacle>> {
         plan.requeue_at(swap.now);
         return Some(Ok(plan));
     };
-    Some(if swap.snapshot.entry_format() < generations::FORMAT {
-        Err(refused(
-            "an adoption needs newer servers; upgrade all of them".into(),
-        ))
-    } else if swap.snapshot.has_nodes_with_unknown_pods() {
+    Some(if swap.snapshot.has_nodes_with_unknown_pods() {
         Err(refused("a node has not reported since the cluster was restored; start its agent, or use `bosun declare-off`".into()))
     } else if *chosen == volume.metadata().name {
         // The lost cluster may have started a pod of the backup with the newer directory, and that container may still run.

@@ -15,14 +15,10 @@ use bosun_proto::scalars::Time;
 use super::swap::{Obstacle, Swap};
 use super::unchanged;
 
-/// The first format of entries whose readers all respect a maintenance.
-const SWAP_FORMAT: u32 = 8;
-
 /// The transaction of the swap, or why it has to wait. `None` unless an incoming claim asks for it.
 pub(super) fn decide(swap: &Swap<'_>) -> Option<Result<Plan, Obstacle>> {
     let incoming = swap.incoming?;
-    let is_asked = swap.snapshot.entry_format() >= SWAP_FORMAT
-        && incoming.metadata().annotations.get(REPLACES) == Some(&swap.claim.metadata().uid)
+    let is_asked = incoming.metadata().annotations.get(REPLACES) == Some(&swap.claim.metadata().uid)
         && incoming.metadata().deletion_timestamp.is_none()
         && swap.claim.metadata().deletion_timestamp.is_none();
     is_asked.then(|| commit(swap, incoming))

@@ -10,8 +10,7 @@ use super::Objection;
 
 /// Names the label, because users of a namespace may not know of it.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
-    let is_unsuitable = requirements.image_need == ImageNeed::Isolation
-        && !node::isolates_pods(node, requirements.entry_format);
+    let is_unsuitable = requirements.image_need == ImageNeed::Isolation && !node::isolates_pods(node);
     is_unsuitable.then_some(Objection::Borrowed(
         "node(s) did not isolate pods (that needs an agent that runs as root without --runtime process, and CNI with containerd; the \
          namespace's label pod-security.kubernetes.io/enforce=privileged allows any node)",

@@ -87,7 +87,7 @@ fn exposed_node<'a>(
     };
     let node = snapshot.find::<Node>("", &spec.node_name)?;
     let is_on_host = from_image(assigned).map_or_else(|| may_be_host(node), |has_image| !has_image);
-    (is_on_host || !node::isolates_pods(node, snapshot.entry_format())).then_some(node)
+    (is_on_host || !node::isolates_pods(node)).then_some(node)
 }
 
 /// The objects whose content a pod or workload may run, whether they exist or not. The steps of a pipeline pass results to each other.

@@ -5,7 +5,7 @@
 use bosun_proto::core_v1::{ConfigMap, Namespace};
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::rbac_v1::{ClusterRole, PolicyRule, Role};
-use bosun_proto::{Kind, Object, Resource};
+use bosun_proto::{Object, Resource};
 
 use super::default_roles::{
     AUTH_DELEGATOR, CREATE, READ, Row, binding_for_group, cluster_role, default_metadata, path_rule,
@@ -65,9 +65,7 @@ const SCHEDULER: &[Row] = &[
 /// The ConfigMap names no certificate authority, so these add-ons accept only tokens. They would believe the name in any certificate
 /// of such an authority, whereas Bosun knows clients by their keys, and can revoke those.
 pub fn extension_authentication(snapshot: &Snapshot) -> Vec<Write> {
-    if snapshot.entry_format() < Kind::Role.info().entry_format
-        || snapshot.find::<Namespace>("", SETTINGS_NAMESPACE).is_none()
-    {
+    if snapshot.find::<Namespace>("", SETTINGS_NAMESPACE).is_none() {
         return Vec::new();
     }
     let role = Role {

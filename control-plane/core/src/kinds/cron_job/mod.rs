@@ -31,8 +31,6 @@ use crate::cron::{Schedule, TimeZones};
 use crate::field_error::{FieldError, FieldErrorKind};
 use crate::validation::check::Check;
 
-/// The entry format from which all servers measure runs, account for due times, and obey parameters and maintenance windows.
-pub const RUNS_FORMAT: u32 = 9;
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;
 /// How many successful Jobs are kept by default. Source: Kubernetes.

@@ -10,7 +10,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::log::Count;
 
 use super::failure_policy::{self, Action};
-use super::node_losses::{self, NODE_LOSSES_FORMAT};
+use super::node_losses::{self};
 use super::pods::{
     belongs_to_job, completion_index, failures_of_index, has_tracking_finalizer, remove_tracking_finalizer,
 };
@@ -19,8 +19,8 @@ use crate::kinds::{job, pod};
 
 /// Counts a pod that is about to be written: returns what its Job has to add, and removes the tracking finalizer from
 /// the pod. Both belong into one transaction.
-pub fn count_and_untrack(job: Option<&Job>, pod: &mut Pod, entry_format: u32) -> Option<Count> {
-    let count = job.and_then(|job| count(job, pod, entry_format));
+pub fn count_and_untrack(job: Option<&Job>, pod: &mut Pod) -> Option<Count> {
+    let count = job.and_then(|job| count(job, pod));
     remove_tracking_finalizer(pod);
     if let Some(job) = job.filter(|job| belongs_to_job(job, pod)) {
         retained_pods::retain(job, pod);
@@ -35,7 +35,7 @@ pub fn count_and_untrack(job: Option<&Job>, pod: &mut Pod, entry_format: u32) ->
 /// that is counted already (no finalizer), belongs to another Job (by uid), has no valid index in an Indexed Job, or
 /// is ignored by the pod failure policy; nor after the Job has finished or met its success criteria. Source:
 /// Kubernetes' Job tracking. A pod that was lost with its node adds to [`node_losses`] instead of `failed`.
-pub fn count(job: &Job, pod: &Pod, entry_format: u32) -> Option<Count> {
+pub fn count(job: &Job, pod: &Pod) -> Option<Count> {
     let status = job::status(job);
     if !has_tracking_finalizer(pod)
         || !belongs_to_job(job, pod)
@@ -74,7 +74,6 @@ pub fn count(job: &Job, pod: &Pod, entry_format: u32) -> Option<Count> {
     }
     let action = failure_policy::decide(job, pod).map(|decision| decision.action);
     if action.is_none()
-        && entry_format >= NODE_LOSSES_FORMAT
         && let Some(scheduled) = node_losses::scheduled_time_if_excused(job, pod)
     {
         return Some(Count {

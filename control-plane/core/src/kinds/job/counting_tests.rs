@@ -80,7 +80,7 @@ fn ending(mut pod: Pod) -> Pod {
 type Added = (i32, i32, Option<i32>, Option<i32>);
 
 fn added(job: &Job, pod: &Pod) -> Option<Added> {
-    let count = count(job, pod, crate::state::ENTRY_FORMAT)?;
+    let count = count(job, pod)?;
     assert_eq!(
         (&*count.namespace, &*count.job, &*count.job_uid),
         ("ns", "x", "job-uid")

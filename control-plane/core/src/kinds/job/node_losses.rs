@@ -12,9 +12,6 @@ use bosun_proto::scalars::Time;
 use super::failure_policy::{self, Action};
 use crate::kinds::{job, pod};
 
-/// Entries have `status.nodeLosses` from this format on. Until then lost pods count as failed.
-pub const NODE_LOSSES_FORMAT: u32 = 6;
-
 /// Every Job survives this many failures of nodes.
 const FAILURES_MIN: i32 = 20;
 /// No Job survives more: each entry makes every write of the Job larger.

@@ -352,10 +352,8 @@ pub fn is_signed_off(node: &Node) -> bool {
 }
 
 /// Whether the node isolates pods: it enforces their securityContext, and each pod has a network of its own.
-pub fn isolates_pods(node: &Node, entry_format: u32) -> bool {
-    /// From this format of entries on, every server tells agents which pods must not be host processes.
-    const TELLING_FORMAT: u32 = 7;
-    declares(node, POD_ISOLATION) || (entry_format >= TELLING_FORMAT && declares(node, IMAGE_ISOLATION))
+pub fn isolates_pods(node: &Node) -> bool {
+    declares(node, POD_ISOLATION) || declares(node, IMAGE_ISOLATION)
 }
 
 /// Whether the node enforces NetworkPolicies: it is in the network of pods, and its pods have addresses of their own.

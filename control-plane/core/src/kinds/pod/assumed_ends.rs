@@ -10,9 +10,6 @@ use bosun_proto::scalars::Time;
 
 use super::{container_statuses, is_finished, is_lost, spec, status};
 
-/// Pods get assumed ends from this entry format on. An older leader would match the exit code against failure policies.
-pub const ASSUMED_ENDS_FORMAT: u32 = 8;
-
 /// The reason of a container whose end nobody has seen. Source: `TerminatePod` in the kubelet's status manager.
 pub(crate) const STATUS_UNKNOWN: &str = "ContainerStatusUnknown";
 /// The exit code that the kubelet gives together with [`STATUS_UNKNOWN`].

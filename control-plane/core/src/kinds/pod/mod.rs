@@ -26,10 +26,8 @@ use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::{Quantity, Time};
 
-pub use assumed_ends::{
-    ASSUMED_ENDS_FORMAT, is_assumed, is_reported_running, lacks_ends, remove_assumed_ends, reported_end,
-};
 pub(crate) use assumed_ends::{STATUS_UNKNOWN, assume_ends};
+pub use assumed_ends::{is_assumed, is_reported_running, lacks_ends, remove_assumed_ends, reported_end};
 pub(crate) use defaults::fill_host_ports;
 pub use failure::{
     ERROR, EVICTED, FailureCause, decisive_end, failure_cause, interruption, was_deleted_before_end,

@@ -243,8 +243,6 @@ pub fn is_api(service: &Service) -> bool {
 
 /// The namespace and name of the Service that tells programs the address of the name server.
 pub const DNS_SERVICE: (&str, &str) = ("kube-system", "kube-dns");
-/// Servers that do not read this entry format would take [`DNS_SERVICE`] for a user's, and start the network of pods for it.
-pub(crate) const DNS_SERVICE_FORMAT: u32 = 8;
 
 /// Whether this is the cluster's own [`DNS_SERVICE`]. A user's Service of that name has another address.
 pub fn is_name_server(service: &Service, ranges: Ranges) -> bool {

@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{
     Container, EnvVar, PersistentVolume, PersistentVolumeClaim, PodSpec, PodTemplateSpec, VolumeSource,
 };
 use bosun_proto::volumes::{PROVISIONED_BY, csi_source};
+use ring::digest::{SHA256, digest};
 
 pub use self::origin::{Origin, line_tag, size_tags};
 use super::{clones, lines};
@@ -16,16 +17,17 @@ use crate::kinds::{controller_of, cron_job, job, persistent_volume, persistent_v
 pub use crate::rehearsal::KEEP_VARIABLE;
 use crate::state::Snapshot;
 
-/// The first format of entries whose readers all supply the script.
-pub const FORMAT: u32 = 9;
 /// The whole command of a container that gets the script.
 pub const SUPPLIED_COMMAND: &str = "bosun-volume-backup";
 /// The name of the volume that restic reads.
 pub const DATA_VOLUME: &str = "data";
 /// The variable with the tags of the snapshot.
 pub const TAGS_VARIABLE: &str = "BOSUN_TAGS";
-/// Release 0.5.0 has stored this script in its CronJobs. It never changes.
-const SCRIPT_OF_1460F9F1: &str = include_str!("script_of_1460f9f1.txt");
+/// The SHA-256 of the script that 0.5.0 has stored in the CronJobs of volume backups.
+const RETIRED_SCRIPT: [u8; 32] = [
+    0x15, 0xf5, 0x92, 0x11, 0x96, 0xe7, 0x9f, 0xe9, 0x94, 0x3a, 0xd9, 0x5a, 0x38, 0xe3, 0xde, 0xcf, 0x12,
+    0x3f, 0x6c, 0x26, 0xd4, 0x08, 0x55, 0xe3, 0x9b, 0x9a, 0xf7, 0xbb, 0xea, 0x80, 0x61, 0x8e,
+];
 /// The annotation of a clone that only a backup reads.
 const BACKUP_CLONE: &str = "bosun.dev/backup-clone";
 /// These CSI drivers clone with `cp -a` while the application writes. Source: `copyFromVolume` of csi-driver-nfs and csi-driver-smb.
@@ -33,21 +35,18 @@ const DRIVERS_THAT_COPY_FILES: [&str; 2] = ["nfs.csi.k8s.io", "smb.csi.k8s.io"];
 
 /// The command that runs a script in restic's image, after the functions of `restic.sh`.
 pub fn command(script: &str) -> Vec<String> {
-    shell(format!("{}\n{script}", include_str!("restic.sh")))
+    vec![
+        "sh".into(),
+        "-c".into(),
+        format!("{}\n{script}", include_str!("restic.sh")),
+    ]
 }
 
-/// The command of a backup for servers before [`FORMAT`].
-pub fn command_of_1460f9f1() -> Vec<String> {
-    shell(SCRIPT_OF_1460F9F1.to_owned())
-}
-
-fn shell(script: String) -> Vec<String> {
-    vec!["sh".into(), "-c".into(), script]
-}
-
-/// Whether the container has exactly the command that 0.5.0 writes.
-pub fn is_of_1460f9f1(container: &Container) -> bool {
-    container.command == ["sh", "-c", SCRIPT_OF_1460F9F1]
+/// Whether a container runs exactly the backup script of 0.5.0. A stored Job or a manifest can still have it.
+pub(crate) fn has_retired_script(container: &Container) -> bool {
+    matches!(&container.command[..], [shell, option, script]
+        if shell == "sh" && option == "-c" && variable(container, KEEP_VARIABLE).is_some()
+            && digest(&SHA256, script.as_bytes()).as_ref() == RETIRED_SCRIPT)
 }
 
 /// The spec of a CronJob's pods.
@@ -93,10 +92,8 @@ pub fn copies_files(driver: &str) -> bool {
 
 /// Gives the template of a Job's pods the script and the origin, if it is that of a backup.
 pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) {
-    let is_backup = |container: &Container| {
-        container.command == [SUPPLIED_COMMAND]
-            || (snapshot.entry_format() >= FORMAT && is_of_1460f9f1(container))
-    };
+    let is_backup =
+        |container: &Container| container.command == [SUPPLIED_COMMAND] || has_retired_script(container);
     let Some(spec) = template
         .spec
         .as_mut()

@@ -8,7 +8,7 @@ use bosun_proto::{Object, Resource};
 
 use super::ended_writers::owes_flush;
 use super::usage::{Access, access, holder, using_nodes};
-use super::{add, are_in_force, is_readable, of};
+use super::{add, is_readable, of};
 use crate::kinds::volume_holder::{self, ANNOTATION, REBUILD};
 use crate::kinds::{node, pod};
 use crate::state::{Snapshot, Write};
@@ -32,7 +32,7 @@ impl AllowedNodes {
         claim: &PersistentVolumeClaim,
         volume: &PersistentVolume,
     ) -> Result<(), String> {
-        let Some(access) = access(pod, claim, volume).filter(|_| are_in_force(snapshot)) else {
+        let Some(access) = access(pod, claim, volume) else {
             return Ok(());
         };
         let name = &claim.metadata().name;

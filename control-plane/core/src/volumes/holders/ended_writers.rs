@@ -8,9 +8,6 @@ use super::{Holder, of};
 use crate::kinds::{node, persistent_volume};
 use crate::state::Snapshot;
 
-/// The first format whose leaders do not take the answer to a flush for a release. Until then, the record only counts the writers.
-const FLUSHES_FORMAT: u32 = 9;
-
 /// Whether a holder that has `writers` pods now may still have buffered writes of a pod that has ended.
 pub(super) fn owes_flush(snapshot: &Snapshot, holder: &Holder, writers: usize) -> bool {
     (holder.order != 0 || holder.writers > writers) && gets_flush_orders(snapshot, holder)
@@ -45,5 +42,5 @@ pub(super) fn order_flushes(
 /// An agent of 0.4.0 would never answer.
 fn gets_flush_orders(snapshot: &Snapshot, holder: &Holder) -> bool {
     let found = snapshot.find::<Node>("", &holder.node);
-    snapshot.entry_format() >= FLUSHES_FORMAT && found.is_some_and(|found| node::releases_volumes(found))
+    found.is_some_and(|found| node::releases_volumes(found))
 }

@@ -23,14 +23,6 @@ pub use proofs::{after_reboot, fence, fences_of_lost_node, has_signed_off_releas
 pub(crate) use usage::is_single_writer;
 pub use usage::writes_to;
 
-/// The first format of entries whose readers all follow the record.
-const HOLDERS_FORMAT: u32 = 8;
-
-/// Whether the rules apply. Until then, the record only follows the pods, so that it is complete when they begin.
-pub(crate) fn are_in_force(snapshot: &Snapshot) -> bool {
-    snapshot.entry_format() >= HOLDERS_FORMAT
-}
-
 /// Whether some node may still write to the volume.
 pub fn is_held(volume: &PersistentVolume) -> bool {
     !is_readable(volume) || of(volume).iter().any(|holder| !holder.fenced)
@@ -58,7 +50,7 @@ fn held_by<'a>(
 /// A volume that no other node gets without a proof about this node.
 pub(crate) fn awaiting_proof<'a>(snapshot: &'a Snapshot, node: &'a str) -> Option<&'a Arc<PersistentVolume>> {
     let (volume, _) = held_by(snapshot, node).find(|(_, holder)| !holder.fenced && !holder.shared)?;
-    are_in_force(snapshot).then_some(volume)
+    Some(volume)
 }
 
 /// A volume that no pod of the node needs any more, and that the node has not released.
@@ -112,7 +104,7 @@ pub fn follow_pods(snapshot: &Snapshot, volume: &Arc<PersistentVolume>) -> Optio
         if holder.order == 0 || holder.writers > 0 {
             holder.order = snapshot.version();
             holder.writers = 0;
-            return are_in_force(snapshot);
+            return true;
         }
         let node = snapshot.find::<Node>("", &holder.node);
         node.is_some_and(|node| proofs::needs_answer(node))

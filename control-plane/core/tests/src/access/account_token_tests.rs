@@ -2,9 +2,7 @@
 
 use bosun_core::access::{TokenClaims, TokenError, issue_token};
 use bosun_core::refusal::Refusal;
-use bosun_core::state::Machine;
 use bosun_proto::core_v1::{Pod, ServiceAccount};
-use bosun_proto::log::Entry;
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::json;
 
@@ -99,22 +97,12 @@ fn a_token_ends_with_the_secret_that_it_is_bound_to() {
 }
 
 #[test]
-fn public_keys_and_bound_secrets_begin_when_all_servers_know_them() {
-    let mut fixture = fixture();
-    fixture.apply(SECRET);
-    let account = Key::new(Kind::ServiceAccount, "default", "robot");
-    let mut machine = Machine::new(fixture.snapshot());
-    for (format, expected) in [(7, false), (8, true)] {
-        let commands = Vec::new();
-        machine.apply(Entry { commands, format }).unwrap();
-        let mut issue = |request: serde_json::Value| {
-            let request = serde_json::from_value(request).unwrap();
-            fixture.stamp(|stamp| issue_token(&machine.snapshot(), &account, request, stamp))
-        };
-        assert_eq!(issue(json!({})).unwrap().has_public_key(), expected);
-        let bound = issue(json!({"boundObjectRef": {"kind": "Secret", "name": "s"}}));
-        assert_eq!(bound.is_ok(), expected);
-    }
+fn a_token_has_a_public_key() {
+    assert!(
+        issue(&mut fixture(), "robot", json!({}))
+            .unwrap()
+            .has_public_key()
+    );
 }
 
 #[test]

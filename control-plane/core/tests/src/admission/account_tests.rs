@@ -2,10 +2,9 @@
 
 use bosun_core::admission::{self, default_account};
 use bosun_core::kinds::pod::{self, token_volume};
-use bosun_core::state::{Machine, Snapshot};
+use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{ContainerStatus, Pod, PodSpec};
 use bosun_proto::json::ReadJson;
-use bosun_proto::log::Entry;
 use bosun_proto::{Object, Resource};
 use serde_json::json;
 
@@ -112,16 +111,16 @@ fn a_pod_shows_its_account_and_can_be_replaced_and_copied() {
 #[test]
 fn an_upgrade_changes_neither_the_token_nor_the_volumes_on_the_node() {
     let snapshot = with_accounts().snapshot();
-    let mut older = Machine::new(snapshot.clone());
-    older
-        .apply(Entry {
-            commands: Vec::new(),
-            format: 7,
-        })
-        .unwrap();
     for (fields, _) in CASES {
-        let old = admitted(&older.snapshot(), asked(fields));
         let mut new = admitted(&snapshot, asked(fields));
+        // A stored pod may have nothing from its account, but the name of one whose token it has asked for.
+        let mut stored = objects_from_yaml(&manifest(fields)).unwrap().remove(0);
+        bosun_core::kinds::fill_defaults(&mut stored);
+        let mut old = spec_of(&stored);
+        if old.automount_service_account_token == Some(true) {
+            old.service_account_name.clone_from(&new.service_account_name);
+            old.service_account.clone_from(&new.service_account);
+        }
         assert!(default_account::earlier_specs(&new).contains(&old), "{fields}");
         assert_eq!(
             pod::wants_api_access(&new, None),

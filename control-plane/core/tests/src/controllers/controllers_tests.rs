@@ -10,7 +10,6 @@ use bosun_core::kinds::pod;
 use bosun_proto::core_v1::{ContainerStatus, Node, Taint};
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::persistent_volume::backup_tests::backup_cron_job;
 use crate::Fixture;
 
 /// Something to do for each controller.
@@ -316,10 +315,6 @@ fn every_controller_is_seen_at_work() {
     seen.extend(at_work_on_shared_storage(&mut fixture));
     seen.extend(at_work_on_a_failed_pull(&mut fixture));
     seen.extend(at_work_on_a_full_disk());
-    fixture.apply(&backup_cron_job(
-        &bosun_core::volumes::backups::command_of_1460f9f1(),
-    ));
-    seen.extend(at_work(&mut fixture));
     let node = fixture.snapshot().list(Kind::Node, None).next().map(Object::key);
     fixture.update::<Node>(&node.expect("there is one").name, |node| {
         node.spec.get_or_insert_default().taints.push(Taint {

@@ -14,7 +14,7 @@ mod namespace;
 mod node_lifecycle;
 mod object_limit_tests;
 mod owned_objects_tests;
-mod persistent_volume;
+pub(crate) mod persistent_volume;
 mod queue_tests;
 mod replacement_rate_tests;
 mod replica_set;

@@ -1,10 +1,10 @@
 //! Nodes that have both images and host processes: which pods they get, and what admission says about those pods.
 
 use bosun_core::admission::warnings;
-use bosun_core::kinds::{node, pod};
+use bosun_core::kinds::pod;
 use bosun_core::state::Write;
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{Node, Pod};
+use bosun_proto::core_v1::Pod;
 use bosun_proto::pod_runtime::{
     BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, FROM_IMAGE, IMAGE_ADDRESSES, IMAGE_ISOLATION, MIXED_RUNTIME,
 };
@@ -151,6 +151,5 @@ fn a_level_needs_isolated_images_and_servers_that_tell_agents_of_it() {
             deploy(&mut fixture, "command: [x],", "runtimeClassName: bosun-host,").contains("is ignored")
         );
         assert_eq!(placed(&mut fixture).len(), count);
-        assert!(!node::isolates_pods(&fixture.get::<Node>("n"), 6));
     }
 }

@@ -87,6 +87,7 @@ impl Rest {
             Report::Claims => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
                 let items = ClaimFacts::all(&snapshot, namespace, &self.sessions.usages());
+                // Clients of 0.6.0 choose the script of a backup by the format.
                 json!({"items": items, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format(),
                     "isRehearsal": rehearsal::is_on(&snapshot)})
             }

@@ -14,8 +14,6 @@ use super::timeouts::{NodeTimeouts, TimeoutSettings};
 /// The record is a Lease object with two annotations, in milliseconds.
 const OBJECT: (&str, &str) = ("kube-system", "bosun-node-timeouts");
 const ANNOTATIONS: [&str; 2] = ["bosun.dev/lease-ms", "bosun.dev/lost-after-ms"];
-/// Servers that do not read this format of entries know nothing of the record.
-const ENTRY_FORMAT_MIN: u32 = 6;
 
 /// The times by which the leader goes in this state.
 pub(crate) fn timeouts_in_force(settings: &TimeoutSettings, snapshot: &Snapshot) -> NodeTimeouts {
@@ -29,10 +27,6 @@ pub(crate) fn timeouts_in_force(settings: &TimeoutSettings, snapshot: &Snapshot)
 
 /// The times that suit the cluster.
 pub(super) fn wanted_timeouts(settings: &TimeoutSettings, snapshot: &Snapshot) -> NodeTimeouts {
-    let mut settings = *settings;
-    if snapshot.entry_format() < ENTRY_FORMAT_MIN {
-        settings.lease.get_or_insert(NodeTimeouts::SMALL.lease);
-    }
     settings.for_nodes(snapshot.count(Kind::Node))
 }
 

@@ -28,8 +28,6 @@ use super::{CENTRAL_NAMESPACE, has_come, replace};
 pub const OUTAGES_MAX: usize = 50;
 /// How many of the rest that entry names.
 const NAMED_MAX: usize = 5;
-/// The first format of entries whose readers all know outages. An older leader would send them under the names of other alerts.
-const OUTAGES_FORMAT: u32 = 8;
 /// A run that is too long is told within a minute. The rest of that minute is for two scans, and for the message.
 const HANG_WAIT_SECONDS: i64 = 40;
 /// The time between two scans of a small cluster.
@@ -44,9 +42,6 @@ pub fn interval(snapshot: &Snapshot) -> Duration {
 
 /// The writes that record the result of a scan. A Notification outside the central namespace gets only the outages of its own namespace.
 pub fn record(snapshot: &Snapshot, outages: &[Outage], now: Time) -> Vec<Write> {
-    if snapshot.entry_format() < OUTAGES_FORMAT {
-        return Vec::new();
-    }
     let notifications = snapshot.all::<Notification>(None);
     let notifications = notifications.filter(|found| found.metadata().deletion_timestamp.is_none());
     let changed = notifications.filter_map(|notification| {
@@ -79,8 +74,7 @@ fn update_list<'a>(
         let is_seen = outages
             .iter()
             .any(|outage| outage.subject.has_outage(outage.kind, listed));
-        listed.deleted =
-            snapshot.entry_format() >= scan::NEWER_OUTAGES_FORMAT && recovery::is_deleted(snapshot, listed);
+        listed.deleted = recovery::is_deleted(snapshot, listed);
         is_seen || !recovery::is_over(snapshot, kind, listed, now) || end(listed, now)
     });
     let mut room = OUTAGES_MAX.saturating_sub(list.iter().filter_map(single_outage).count());

@@ -16,9 +16,6 @@ use crate::notifications::news::NOTIFICATION_ANNOTATION;
 use crate::notifications::outage_kind::OutageKind;
 use crate::notifications::subject::ProblemSubject;
 
-/// The first format of entries whose readers all know the outages of backups, evictions and long runs.
-pub(super) const NEWER_OUTAGES_FORMAT: u32 = 9;
-
 /// An outage as one scan sees it.
 #[derive(Clone, Debug)]
 pub struct Outage {
@@ -122,11 +119,10 @@ fn has_time_to_start(object: &Object, pod: &Pod, now: Time) -> bool {
 
 fn kind_of(snapshot: &Snapshot, object: &Object, problem: &Problem, cause: Cause) -> Option<OutageKind> {
     let has_failed = problem.severity == Severity::Failed;
-    let if_known = |kind| (snapshot.entry_format() >= NEWER_OUTAGES_FORMAT).then_some(kind);
     match object.kind() {
-        _ if problem.reason == EVICTION_LOOP => if_known(OutageKind::EvictionLoop),
-        Kind::CronJob if problem.reason == RUNS_TOO_LONG => if_known(OutageKind::RunsTooLong),
-        Kind::Namespace => if_known(OutageKind::BackupOverdue).filter(|_| has_failed),
+        _ if problem.reason == EVICTION_LOOP => Some(OutageKind::EvictionLoop),
+        Kind::CronJob if problem.reason == RUNS_TOO_LONG => Some(OutageKind::RunsTooLong),
+        Kind::Namespace => has_failed.then_some(OutageKind::BackupOverdue),
         Kind::Node => {
             (!has_failed && problem.reason != OUTDATED_SUPERVISOR).then_some(OutageKind::NodeUnhealthy)
         }

@@ -8,6 +8,7 @@ use bosun_proto::core_v1::{Node, PersistentVolume};
 use bosun_proto::storage_v1::CsiNode;
 
 use super::*;
+use crate::migration_tests::migrate_from;
 
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
@@ -167,11 +168,9 @@ fn a_volume_that_was_promised_retain_gets_it_until_somebody_chooses_delete() {
         &key,
         &json!({"metadata": {"finalizers": ["example.com/provisioner"]}}),
     );
+    assert_eq!(policy(&fixture), "Delete");
+    assert_eq!(migrate_from(&mut fixture, 1), ["VolumeRetained"]);
     assert_eq!(policy(&fixture), "Retain");
-    assert_eq!(
-        fixture.reasons(Kind::PersistentVolume, "data"),
-        ["VolumeRetained"]
-    );
 
     let warnings = kinds::update_warnings(&fixture.get::<PersistentVolume>("data").into(), &stored.into());
     assert!(warnings.concat().contains("deletes the data"), "{warnings:?}");

@@ -1,14 +1,10 @@
 //! The containers of lost pods have ended, which changes no decision. Lost replicas are deleted.
 
-use bosun_controllers::garbage_collection::GarbageCollectionController;
-use bosun_controllers::{Controller, node_lifecycle};
 use bosun_core::kinds::job::{failure_policy, node_losses};
 use bosun_core::kinds::pod::{self, RunState};
 use bosun_core::node_health::NodeHealth;
-use bosun_core::state::{Machine, Snapshot};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
-use bosun_proto::log::Entry;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind};
 
 use crate::Fixture;
 
@@ -47,16 +43,6 @@ fn states(pod: &Pod) -> Vec<String> {
         }
     };
     all.map(text).collect()
-}
-
-fn before_upgrade(fixture: &Fixture) -> Snapshot {
-    let mut machine = Machine::new(fixture.snapshot());
-    let entry = Entry {
-        commands: Vec::new(),
-        format: 7,
-    };
-    machine.apply(entry).unwrap();
-    machine.snapshot()
 }
 
 #[test]
@@ -121,26 +107,6 @@ fn a_pod_that_fails_in_another_way_has_no_running_container_and_is_not_lost() {
     let failed: Pod = fixture.get(&name);
     assert_eq!(states(&failed), [ASSUMED]);
     assert_eq!(node_losses::scheduled_time_if_lost(&failed), None);
-}
-
-#[test]
-fn a_stored_pod_gets_its_ends_when_all_servers_are_upgraded() {
-    let (mut fixture, name) = running(POD);
-    let lost_at = fixture.now();
-    for plan in node_lifecycle::plans(&before_upgrade(&fixture), "n1", NodeHealth::Lost.into(), lost_at) {
-        fixture.must(plan.writes);
-    }
-    let stored: Pod = fixture.get(&name);
-    assert!(pod::is_lost(&stored));
-    assert_eq!(states(&stored), ["running"]);
-    let plan = GarbageCollectionController.reconcile(&before_upgrade(&fixture), &stored.key(), lost_at);
-    assert!(plan.writes.is_empty() && plan.requeue_at.is_some());
-    fixture.now = lost_at.plus_seconds(3600);
-    fixture.restart_server();
-    fixture.settle();
-    let status = fixture.get::<Pod>(&name).status.unwrap();
-    let state = status.container_statuses[0].state.clone().unwrap();
-    assert_eq!(state.terminated.unwrap().finished_at, Some(lost_at));
 }
 
 #[test]

@@ -2,4 +2,3 @@
 
 mod garbage_collection_tests;
 mod lost_pods_tests;
-mod new_kinds_tests;

@@ -5,10 +5,8 @@ use bosun_core::kinds::job::pods::failures_of_index;
 use bosun_core::kinds::job::{self, node_losses};
 use bosun_core::kinds::pod;
 use bosun_core::node_health::NodeHealth;
-use bosun_core::state::{Machine, Write};
 use bosun_proto::batch_v1::JobStatus;
 use bosun_proto::core_v1::{ContainerState, ContainerStateTerminated, Pod, PodCondition, PodStatus};
-use bosun_proto::log::Entry;
 use bosun_proto::{Kind, Resource};
 
 use crate::Fixture;
@@ -219,29 +217,6 @@ fn restarts_after_the_reboot_of_a_node_do_not_count() {
         report(&mut fixture, &pod, restarted);
         assert_eq!(failure(&fixture).is_some(), fails, "{reason}");
     }
-}
-
-#[test]
-fn a_lost_pod_counts_as_failed_while_a_server_has_an_older_release() {
-    let fixture = running("completions: 1", "Never");
-    let mut machine = Machine::new(fixture.snapshot());
-    let entry = Entry {
-        commands: Vec::new(),
-        format: 5,
-    };
-    machine.apply(entry).unwrap();
-    let pod = active(&fixture).remove(0).into();
-    let writes = pod_status::report(
-        &machine.snapshot(),
-        &pod,
-        stopped("NodeLost"),
-        true,
-        fixture.now(),
-    );
-    let [_, Write::Count(count)] = &writes[..] else {
-        panic!("{writes:?}");
-    };
-    assert_eq!((count.failed, count.scheduled_time), (1, None));
 }
 
 #[test]

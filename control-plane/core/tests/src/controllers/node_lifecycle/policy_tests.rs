@@ -8,7 +8,7 @@ use bosun_core::admission::node_loss_policy::choose;
 use bosun_core::admission::{self, DeleteRequest, node_pressure};
 use bosun_core::kinds::{node, pod, storage_class};
 use bosun_core::node_health::{NodeFinding, NodeHealth};
-use bosun_core::state::{Machine, Snapshot, Write, encode_snapshot};
+use bosun_core::state::{Snapshot, Write, encode_snapshot};
 use bosun_core::volumes::PodVolumes;
 use bosun_proto::core_v1::{Node, NodeCondition, Pod, Taint};
 use bosun_proto::node_loss::{
@@ -249,19 +249,11 @@ fn on_a_node_that_cannot_pause_a_bare_pod_waits_and_a_job_is_warned_of() {
 }
 
 #[test]
-fn nothing_is_recorded_that_an_older_agent_or_server_would_ignore() {
+fn nothing_is_recorded_that_an_older_agent_would_ignore() {
     let (fixture, _) = running(&bare(&template("", &[], "")));
     let (pod, mut node) = (fixture.get::<Pod>("p"), fixture.get::<Node>("n1"));
     let choice = |snapshot: &Snapshot, node: &Node| choose(snapshot, &pod, &PodVolumes::default(), node);
     assert!(choice(&fixture.snapshot(), &node).is_some());
-    let mut mixed = Machine::new(fixture.snapshot());
-    mixed
-        .apply(bosun_proto::log::Entry {
-            commands: Vec::new(),
-            format: 5,
-        })
-        .unwrap();
-    assert_eq!(choice(&mixed.snapshot(), &node), None);
     node.status.get_or_insert_default().declared_features.clear();
     assert_eq!(choice(&fixture.snapshot(), &node), None);
 }

@@ -1,10 +1,9 @@
 //! The servers supply the script of a backup, and say where its data comes from. The scheduler says where data should go.
 
 use bosun_core::kinds::pod;
-use bosun_core::volumes::backups::{self, Origin, SUPPLIED_COMMAND, TAGS_VARIABLE};
+use bosun_core::volumes::backups::{self, Origin, TAGS_VARIABLE};
 use bosun_core::volumes::lines;
 use bosun_proto::Resource;
-use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_scheduler::DataPlacement;
 use serde_json::json;
@@ -13,7 +12,7 @@ use super::swap_tests::{database, key, uid};
 use crate::Fixture;
 
 /// The manifest of a CronJob that backs up the claim `data` with this command, every minute.
-pub(in crate::controllers) fn backup_cron_job(command: &[String]) -> String {
+pub(crate) fn backup_cron_job(command: &[String]) -> String {
     format!(
         "{{apiVersion: batch/v1, kind: CronJob, metadata: {{name: backup, annotations: {{bosun.dev/backup-of: data}}}}, spec: {{schedule: \
          '* * * * *', timeZone: UTC, jobTemplate: {{spec: {{template: {{spec: {{restartPolicy: Never, volumes: [{{name: data, \
@@ -23,25 +22,20 @@ pub(in crate::controllers) fn backup_cron_job(command: &[String]) -> String {
     )
 }
 
+pub(crate) fn retired_command() -> [String; 3] {
+    ["sh", "-c", include_str!("../../retired_backup_script.txt")].map(str::to_owned)
+}
+
 fn add_cron_job(fixture: &mut Fixture, command: &[String]) {
     fixture.apply(&backup_cron_job(command));
     fixture.advance(61);
 }
 
-fn stored_command(fixture: &Fixture) -> Vec<String> {
-    backups::pod_spec_of(&fixture.get::<CronJob>("backup"))
-        .unwrap()
-        .containers[0]
-        .command
-        .clone()
-}
-
 #[test]
-fn the_cron_job_of_0_5_0_gets_the_current_script_and_the_origin() {
+fn a_cron_job_with_the_retired_script_gets_the_current_script_and_the_origin() {
     let mut fixture = database();
     fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
-    add_cron_job(&mut fixture, &backups::command_of_1460f9f1());
-    assert_eq!(stored_command(&fixture), [SUPPLIED_COMMAND]);
+    add_cron_job(&mut fixture, &retired_command());
     let snapshot = fixture.snapshot();
     let run = snapshot
         .all::<Pod>(None)
@@ -83,21 +77,6 @@ fn the_tags_keep_the_labels_and_annotations_that_fit() {
     let expected =
         json!({"metadata": {"labels": {"chart": "a,b"}, "annotations": {"release": "shop"}}, "spec": {}});
     assert_eq!(saved, Some(serde_json::from_value(expected).unwrap()));
-}
-
-#[test]
-fn an_edited_script_stays_and_is_named() {
-    let mut fixture = database();
-    let mut command = backups::command_of_1460f9f1();
-    command[2].push_str("echo done");
-    add_cron_job(&mut fixture, &command);
-    assert_eq!(stored_command(&fixture), command);
-    assert!(
-        fixture
-            .notes
-            .iter()
-            .any(|(_, note)| note.reason == "BackupNotConverted")
-    );
 }
 
 #[test]

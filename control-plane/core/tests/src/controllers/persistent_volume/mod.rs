@@ -1,6 +1,6 @@
 //! Tests of the PersistentVolume controller.
 
-pub(super) mod backup_tests;
+pub(crate) mod backup_tests;
 mod claim_tests;
 mod clone_tests;
 mod deletion_tests;

@@ -33,7 +33,7 @@ writer() {
 claim_spec='accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}'
 field_is() { [ "$("$new" get "$1" -o "jsonpath={$2}")" = "$3" ]; }
 has_phase() { field_is "pod/$1" .status.phase "$2"; }
-is_held_by() { field_is pv/export '.metadata.annotations.bosun\.dev/holders' "[{\"node\":\"$1\"}]"; }
+is_held_by() { [ "$("$new" get pv/export -o 'jsonpath={.metadata.annotations.bosun\.dev/holders}' | jq --raw-output '.[].node')" = "$1" ]; }
 
 start_writers() {
     local name

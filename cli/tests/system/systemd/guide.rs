@@ -21,6 +21,7 @@ fn the_application_and_its_renewal_survive_the_loss_of_each_machine() {
     let site = Site::new();
     let output = site.form_cluster() + &site.serve_application();
     check_defaults(&site, &output);
+    check_member(&site.first);
     let [first, second, third] = site.servers();
     lose_power(&site, first, [second, third]);
     lose_power(&site, second, [first, third]);
@@ -45,6 +46,19 @@ fn check_defaults(site: &Site, output: &str) {
             machine.name()
         );
     }
+}
+
+/// A role in one namespace runs images, and no process of the machine.
+fn check_member(machine: &Machine) {
+    machine.run(
+        "sudo bosun create namespace research
+         sudo bosun invite user alice --role edit -n research --quiet | bosun login --context alice",
+    );
+    let run = "bosun --context alice -n research run";
+    machine.says(&format!("{run} -- id </dev/null || true"), "needs full control");
+    machine.run(&format!(
+        "{run} --image busybox -- test ! -e /var/lib/bosun </dev/null"
+    ));
 }
 
 fn lose_power(site: &Site, machine: &Machine, survivors: [&Machine; 2]) {

@@ -291,7 +291,7 @@ fn a_drain_waits_for_jobs_that_would_not_be_retried() {
 fn events_should_be_sent_by_kubelets_and_the_scheduler_about_pods_scheduling_and_running() {
     let cluster = Cluster::up();
     cluster.apply(pod("seen", WAIT));
-    for (source, reason) in [("default-scheduler", "Scheduled"), ("bosun-agent", "Started")] {
+    for (source, reason) in [("default-scheduler", "Scheduled"), ("kubelet", "Started")] {
         let selector = format!("involvedObject.kind=Pod,involvedObject.name=seen,source={source}");
         let mut events = cluster.begin(&format!("get events --watch --field-selector {selector}"));
         events.until(reason);

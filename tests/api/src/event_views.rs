@@ -59,16 +59,21 @@ async fn events_api_should_ensure_that_an_event_can_be_fetched_patched_deleted_a
 
     let series = json!({"count": 100, "lastObservedTime": "2026-01-01T00:00:00.505505Z"});
     let headers = [("content-type", "application/strategic-merge-patch+json")];
-    let patch = json!({"series": series, "note": "patched"}).to_string();
+    let refused = http
+        .send(Method::PATCH, &path, &headers, r#"{"note": "patched"}"#)
+        .await;
+    assert_eq!(refused.json()["details"]["causes"][0]["field"], "note");
+    let patch = json!({"series": series}).to_string();
     let patched = http.send(Method::PATCH, &path, &headers, patch).await.json();
-    assert_eq!(
-        (&patched["series"], &patched["note"]),
-        (&series, &json!("patched"))
-    );
+    assert_eq!(patched["series"], series);
     let mut wanted = patched;
     wanted["series"]["count"] = 200.into();
     let updated = http.put_json(Method::PUT, &path, &wanted).await.json();
     assert_eq!(updated["series"]["count"], 200, "{updated}");
+    let mut wanted = updated;
+    wanted["reason"] = "Other".into();
+    let refused = http.put_json(Method::PUT, &path, &wanted).await;
+    assert_eq!(refused.code, StatusCode::UNPROCESSABLE_ENTITY);
 
     let deleted = http.send(Method::DELETE, &path, &[], "").await;
     assert_eq!(deleted.code, StatusCode::OK, "{}", deleted.text);

@@ -189,6 +189,6 @@ async fn a_watch_marks_the_end_of_the_initial_events() {
     let refused = http
         .get(&format!("{MAPS}?watch=true&sendInitialEvents=true"))
         .await;
-    assert_eq!(refused.code, StatusCode::BAD_REQUEST, "never ignored");
+    assert_eq!(refused.code, StatusCode::UNPROCESSABLE_ENTITY, "never ignored");
     server.stop().await;
 }

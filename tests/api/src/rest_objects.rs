@@ -144,6 +144,33 @@ async fn unknown_and_duplicate_fields_are_ignored_told_or_refused() {
     server.stop().await;
 }
 
+#[tokio::test]
+async fn a_patch_takes_neither_force_nor_strict_duplicates() {
+    let server = TestServer::start().await;
+    let http = server.http();
+    http.put_json(Method::POST, CONFIG_MAPS, &json!({"metadata": {"name": "x"}}))
+        .await;
+    let headers = [("content-type", "application/merge-patch+json")];
+    for (query, code, warnings) in [
+        ("force=true", 422, 0),
+        ("fieldValidation=Strict", 422, 0),
+        ("fieldValidation=Warn", 200, 1),
+    ] {
+        let path = format!("{CONFIG_MAPS}/x?{query}");
+        let answer = http
+            .send(
+                Method::PATCH,
+                &path,
+                &headers,
+                r#"{"data": {"a": "1", "a": "2"}}"#,
+            )
+            .await;
+        let found = answer.headers.get_all("warning").iter().count();
+        assert_eq!((answer.code.as_u16(), found), (code, warnings), "{query}");
+    }
+    server.stop().await;
+}
+
 /// Method, path, a header, content; code and reason of the answer.
 const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
     ("GET", "/nothing", JSON, "", 404, "NotFound"),

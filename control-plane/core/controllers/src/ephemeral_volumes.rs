@@ -121,7 +121,7 @@ fn is_used_up(claim: &PersistentVolumeClaim, pod: &Pod) -> bool {
         && claim.metadata().deletion_timestamp.is_none()
 }
 
-/// Admission only warns of a wrong template, because releases have accepted any. So the claim is checked here.
+/// A stored pod may have an invalid template, so the claim is checked here.
 fn new_claim(
     snapshot: &Snapshot,
     pod: &Pod,

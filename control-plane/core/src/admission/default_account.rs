@@ -1,7 +1,7 @@
 //! The ServiceAccount `default` that every namespace has, and what a new pod gets from its account.
 //!
-//! In Kubernetes, a pod that names no account gets a token. Here somebody has to ask for it: released programs in pods choose their
-//! cluster by whether a token is there, and a token costs each short task a signature and a volume.
+//! In Kubernetes, a pod that names no account gets a token. Here somebody has to ask for it: most pods never use the API, and
+//! a token costs each short task a signature and a volume.
 
 use bosun_proto::core_v1::{Namespace, Pod, PodSpec, ServiceAccount};
 use bosun_proto::network::SETTINGS_NAMESPACE;

@@ -11,9 +11,10 @@ use bosun_proto::{Object, Resource};
 
 use super::Admitted;
 use crate::event;
+use crate::field_error::FieldError;
 use crate::kinds::cron_job::parameters;
 use crate::kinds::job::retry::{RETRY_OF_ANNOTATION, copy_of, manual_run};
-use crate::kinds::{self, cron_job, job};
+use crate::kinds::{self, cron_job, job, value_rules};
 use crate::plan::Note;
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
@@ -23,6 +24,10 @@ const COMPONENT: &str = "server";
 
 /// Completes the admission of a new object if that is a retry of a CronJob's Job.
 pub(super) fn admit(snapshot: &Snapshot, mut admitted: Admitted, now: Time) -> Result<Admitted, Refusal> {
+    let wrong = value_errors(snapshot, &admitted.object);
+    if !wrong.is_empty() {
+        return Err(Refusal::Invalid(admitted.object.key(), wrong));
+    }
     let retry = Job::from_object(&admitted.object)
         .filter(|job| job.metadata().annotations.contains_key(RETRY_OF_ANNOTATION));
     let Some(retry) = retry else {
@@ -50,6 +55,21 @@ pub(super) fn admit(snapshot: &Snapshot, mut admitted: Admitted, now: Time) -> R
         admitted.warnings.push(warning);
     }
     Ok(admitted)
+}
+
+/// The invalid values of a new object. A retry may keep those of the retried Job, and a manual run those of its CronJob.
+pub(super) fn value_errors(snapshot: &Snapshot, object: &Object) -> Vec<FieldError> {
+    let mut origins = Vec::new();
+    if let Some(metadata) = Job::from_object(object).map(|job| job.metadata()) {
+        origins.extend(retried_job(snapshot, metadata).cloned().map(Object::from));
+        origins.extend(
+            snapshot
+                .controller::<CronJob>(metadata)
+                .cloned()
+                .map(Object::from),
+        );
+    }
+    value_rules::errors(object, &origins)
 }
 
 /// The write that adds the retry to the CronJob's active Jobs. A scheduled run and another retry replace the CronJob as well, so

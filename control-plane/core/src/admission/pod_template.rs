@@ -75,7 +75,7 @@ pub(super) fn why_refused(
     }
     let pod = sample(namespace, mutated);
     let mut wrong = kinds::validate(&pod, snapshot.time_zones());
-    // The defaults of a LimitRange can make resources invalid. The template's own errors were accepted by an older release.
+    // The defaults of a LimitRange can make resources invalid. The stored template's own errors do not count.
     wrong.retain(|error| error.field.contains(".resources"));
     if !wrong.is_empty() {
         let mut plain = sample(namespace, asked);

@@ -35,9 +35,9 @@ pub mod problem;
 pub(crate) mod resource_names;
 mod selector;
 mod templates;
-mod tolerated;
 pub mod toleration;
 mod unenforced;
+pub mod value_rules;
 pub mod volume_holder;
 mod workload;
 pub mod wrong_time;
@@ -249,14 +249,18 @@ pub fn validate(object: &Object, time_zones: &TimeZones) -> Vec<FieldError> {
     })
 }
 
-/// [`Rules::validate_update`]; both objects are of one kind.
+/// [`Rules::validate_update`] and the [`value_rules`]; both objects are of one kind.
 pub fn validate_update(old: &Object, new: &Object) -> Vec<FieldError> {
-    with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_update(old)))
+    let mut wrong = with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_update(old)));
+    wrong.extend(value_rules::of_update(old, new));
+    wrong
 }
 
-/// [`Rules::validate_status_update`]; both objects are of one kind.
+/// [`Rules::validate_status_update`] and the [`value_rules`]; both objects are of one kind.
 pub fn validate_status_update(old: &Object, new: &Object) -> Vec<FieldError> {
-    with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_status_update(old)))
+    let mut wrong = with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_status_update(old)));
+    wrong.extend(value_rules::of_update(old, new));
+    wrong
 }
 
 /// [`Rules::warnings`] of whatever kind it is.
@@ -264,18 +268,19 @@ pub fn warnings(object: &Object) -> Vec<String> {
     with_message!(object, object => object.warnings())
 }
 
-/// The warnings about a new object that Kubernetes would refuse.
-pub fn create_warnings(object: &Object) -> Vec<String> {
-    tolerated::warnings(object)
+/// No warning is only about new objects.
+pub fn create_warnings(_: &Object) -> Vec<String> {
+    Vec::new()
 }
 
-/// The warnings about an update that Kubernetes would refuse; both objects are of one kind.
+/// The warning about what an update changes; both objects are of one kind.
 pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
-    let mut warnings = tolerated::of_update(stored, object);
-    if let (Object::PersistentVolume(old), Object::PersistentVolume(new)) = (stored, object) {
-        warnings.extend(external_deletion::warning(old, new));
+    match (stored, object) {
+        (Object::PersistentVolume(old), Object::PersistentVolume(new)) => {
+            Vec::from_iter(external_deletion::warning(old, new))
+        }
+        _ => Vec::new(),
     }
-    warnings
 }
 
 /// The paths a field selector may name for a kind.

@@ -6,8 +6,6 @@ use std::collections::BTreeSet;
 use bosun_proto::Quantity;
 use bosun_proto::core_v1::{Container, EnvVar, PodSpec};
 
-use super::resource_names::is_extended;
-
 /// The resources that are counted in bytes.
 const IN_BYTES: [&str; 2] = ["memory", "ephemeral-storage"];
 const NANOS: i128 = 1_000_000_000;
@@ -65,17 +63,10 @@ pub(super) fn of_container(container: &Container, path: &str) -> Vec<String> {
             }
         }
     }
-    for (resource, limit) in &resources.limits {
-        if is_extended(resource) && has_fraction(limit) {
-            warnings.push(format!(
-                "{path}.resources.limits[{resource}]: {limit} is rounded up, and Kubernetes would refuse it: use a whole number"
-            ));
-        }
-    }
     warnings
 }
 
-fn has_fraction(quantity: &Quantity) -> bool {
+pub(super) fn has_fraction(quantity: &Quantity) -> bool {
     quantity.amount().is_ok_and(|amount| amount.nanos() % NANOS != 0)
 }
 

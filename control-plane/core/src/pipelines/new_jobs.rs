@@ -89,7 +89,7 @@ pub fn job_errors(snapshot: &Snapshot, job: &Object) -> Vec<FieldError> {
     kinds::validate(&without_stop_signals(job), snapshot.time_zones())
 }
 
-/// A copy of a Job for validation. Older releases accepted any stop signal, and their CronJobs have to keep running.
+/// A copy of a Job for validation. A stored CronJob may have any stop signal, and has to keep running.
 fn without_stop_signals(object: &Object) -> Object {
     let mut copy = object.clone();
     let spec = Job::from_object_mut(&mut copy).and_then(|job| job.spec.as_mut());

@@ -30,8 +30,8 @@ const EVENTS_AT_ONCE_MAX: usize = 16;
 /// How often recording an event is tried while other writes conflict with it.
 const EVENT_ATTEMPTS_MAX: usize = 3;
 
-/// The component in Events that agents report.
-const COMPONENT: &str = "bosun-agent";
+/// The component in Events that agents report. Alerts and exporters written for Kubernetes select by this name.
+const COMPONENT: &str = "kubelet";
 
 /// Processes a report. Returns the uids of reported pods that do not exist on that node (any more). When this returns,
 /// everything in the report is on the disks of a majority. `check_session` fails when the agent no longer speaks for

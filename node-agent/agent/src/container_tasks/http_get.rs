@@ -109,14 +109,15 @@ fn next(request: &HttpGet, head: &str) -> Result<Option<HttpGet>, String> {
     Ok(location.and_then(|(_, location)| within(request, location.trim())))
 }
 
-/// The request for `location`; `None` if that is on another host or uses another protocol.
+/// The request for `location`; `None` if that is on another host or uses neither HTTP nor HTTPS.
 fn within(request: &HttpGet, location: &str) -> Option<HttpGet> {
     let mut onward = request.clone();
-    let (prefix, default_port) = match request.scheme {
-        Scheme::Http => ("http://", 80),
-        Scheme::Https | Scheme::HttpsOrHttp => ("https://", 443),
+    let absolute = match location.split_once("://") {
+        Some(("http", rest)) => Some((Scheme::Http, 80, rest)),
+        Some(("https", rest)) => Some((Scheme::Https, 443, rest)),
+        _ => None,
     };
-    if let Some(rest) = location.strip_prefix(prefix) {
+    if let Some((scheme, default_port, rest)) = absolute {
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
@@ -125,6 +126,7 @@ fn within(request: &HttpGet, location: &str) -> Option<HttpGet> {
         if host.trim_matches(['[', ']']) != request.host.trim_matches(['[', ']']) {
             return None;
         }
+        onward.scheme = scheme;
         onward.port = port;
         onward.path = format!("/{path}");
         return Some(onward);
@@ -180,7 +182,11 @@ mod tests {
         assert_eq!(redirect("/x?y"), "80 /x?y");
         assert_eq!(redirect("c"), "80 /a/c");
         assert_eq!(redirect("http://10.0.0.1:81/z"), "81 /z");
-        for elsewhere in ["http://10.0.0.2/z", "https://10.0.0.1/z", "//10.0.0.2/z"] {
+        assert_eq!(redirect("https://10.0.0.1/z"), "443 /z");
+        assert!(
+            within(&request(), "https://10.0.0.1/z").is_some_and(|onward| onward.scheme == Scheme::Https)
+        );
+        for elsewhere in ["http://10.0.0.2/z", "ftp://10.0.0.1/z", "//10.0.0.2/z"] {
             assert_eq!(redirect(elsewhere), "done");
         }
     }

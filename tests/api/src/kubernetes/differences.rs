@@ -45,7 +45,6 @@ pub(super) fn between(case: &Case, ours: &Answer) -> Vec<Difference> {
         vec![Difference { level, text }]
     };
     match (theirs.code < 300, ours.code < 300) {
-        // Manifests that an earlier release of Bosun accepted have to keep working.
         (false, true) if warns_of_each_cause(case, ours) => both(Level::Warning),
         (false, true) | (true, false) => both(Level::Decision),
         (false, false) if theirs.code == ours.code && theirs.body["reason"] == ours.body["reason"] => {
@@ -112,15 +111,7 @@ fn warns_of_each_cause(case: &Case, ours: &Answer) -> bool {
         .name
         .split_once(" = ")
         .and_then(|(before, _)| before.rsplit(' ').next());
-    let changed = changed.or(case.name.contains(r#"{"name": "x"}"#).then_some("metadata.name"));
-    // Kubernetes answers a patch that it cannot apply with 500, and without a field.
-    let is_refused_patch = case.theirs.code == 500 && case.request["method"] == "PATCH";
     changed.is_some_and(is_warned)
-        || (is_refused_patch
-            && ours
-                .warnings
-                .iter()
-                .any(|warning| warning.contains("Kubernetes would refuse")))
         || (!causes.is_empty() && causes.iter().all(|cause| is_warned(text(&cause["field"]))))
 }
 

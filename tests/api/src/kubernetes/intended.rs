@@ -19,8 +19,10 @@ const INTENDED: &[(&str, &[&str])] = &[
             "/ 422 Invalid: *emptyDir.medium: Unsupported",
             "/ 422 Invalid: *].values: Required value: *t compares",
             "/ 422 Invalid: *is too long for the names of its pods",
+            "Decision | *| 20*/ 422 Invalid: metadata.generateName: ",
             "| update: StatefulSet metadata.generateName*/ 422",
             "| update: Service metadata.generateName*/ 422",
+            "/ 422 Invalid: *is no name of a resource",
             "/ 422 Invalid: *restartPolicyRules are exceptions",
             "/ 422 Invalid: count: ",
             "| custom schemas: *default[1]: Duplicate value",
@@ -89,15 +91,25 @@ const INTENDED: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "Programs written against a release get these codes, types and forms.",
+        "Both refuse the request. Bosun answers 400 if it cannot read the request, and 422 for an invalid field.",
         &[
-            "Code | *| 422 Invalid*/ 400 BadRequest",
+            "Code | subresources: log *| 422 Invalid*/ 400 BadRequest",
+            "Code | custom *| 422 Invalid*/ 400 BadRequest",
             r#"Code | patches: strategic {"$patch": "delete"}"#,
-            "Object | tables: c",
-            "Object | with_fixed_names: columns: ",
-            "Object | lists: delete a collection",
+            "Code | patches: json *| 422 Invalid*/ 400 BadRequest",
+            "Code | bodies: *null | 422 Invalid*/ 400 BadRequest",
+            "Code | *: Event eventTime",
+            "Code | create: Pod spec.overhead",
             "Code | create: Pod spec.runtimeClassName",
         ],
+    ),
+    (
+        "Tables have the columns of `bosun get`, and a column of the type string has only strings.",
+        &["Object | tables: c"],
+    ),
+    (
+        "The list of a deleted collection could be very large.",
+        &["Object | lists: delete a collection"],
     ),
     (
         "A Secret's `stringData` is its `data`, so an old password does not stay.",
@@ -167,6 +179,7 @@ const INTENDED: &[(&str, &[&str])] = &[
         "The request has one clear meaning, and only its spelling is wrong for Kubernetes.",
         &[
             r#"| *= "+1" (in"#,
+            r#"Decision | *divisor = "1e3""#,
             "Decision | *Time = *| 400 ",
             "Decision | *spec.resources.claims = [] ",
             r#"Decision | patches: *"tolerations": [{"$patch": "replace"}]"#,
@@ -176,7 +189,7 @@ const INTENDED: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "Manifests are YAML 1.2, where `yes` and `1_000` are text. Releases have stored them as that. A whole number has no point.",
+        "Manifests are YAML 1.2, where `yes` and `1_000` are text. A whole number has no point.",
         &["Decision | bodies: YAML"],
     ),
     (
@@ -252,6 +265,7 @@ const DEFECTS: &[&str] = &[
     "Object | apply: env ",
     "Object | apply: image: ",
     // Accepted without a warning, or with one for the older field.
+    "Decision | create: *template.spec.overhead = *| 422 Invalid",
     "Decision | subresources: status *| 422 Invalid",
     r#"Decision | create: Pod *seccompProfile.localhostProfile = """#,
     // Refused.

@@ -1,9 +1,9 @@
 //! Patch documents applied to stored objects.
 
+mod directives;
 mod operations;
 mod strategic;
 mod string_data;
-mod tolerated;
 
 use bosun_proto::{Key, Kind, Object, request_size, schema};
 use serde_json::Value;
@@ -74,7 +74,6 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
     if patch.is_for_older_autoscaler {
         document = version_1::shown(document);
     }
-    let mut warnings = Vec::new();
     match patch.patch_type {
         PatchType::Merge => {
             let patch: Value = parse(patch.document)?;
@@ -97,7 +96,11 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
                     "a strategic merge patch must be a JSON object".into(),
                 ));
             };
-            warnings = tolerated::warnings(&patch, "");
+            if let Some(problem) = directives::problem(&patch, "") {
+                return Err(Refusal::BadRequest(format!(
+                    "the patch does not apply: {problem}"
+                )));
+            }
             let removed = string_data::removed(stored, &patch);
             strategic::merge(&mut document, patch, schema::of_kind(stored.kind()))
                 .map_err(|problem| Refusal::BadRequest(format!("the patch does not apply: {problem}")))?;
@@ -110,7 +113,7 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
     let (object, unknown) = Object::from_json_of(stored.kind(), document)
         .map_err(|error| invalid_patch(&stored.key(), format!("the patched object: {error}")))?;
     let of_unknown = patch.unknown_fields.warnings_or_error(&unknown);
-    warnings.extend(of_unknown.map_err(|problem| invalid_patch(&stored.key(), problem))?);
+    let warnings = of_unknown.map_err(|problem| invalid_patch(&stored.key(), problem))?;
     if object.key() != stored.key() {
         return Err(Refusal::BadRequest(
             "a patch cannot change kind, metadata.name or metadata.namespace: create another object instead"

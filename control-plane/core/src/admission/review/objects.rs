@@ -87,7 +87,7 @@ pub fn readmit(
         ]
         .concat()
     };
-    // The template may have errors that an older release has accepted.
+    // The errors of the stored template do not count.
     let (before, mut wrong) = (errors(original), errors(&changed));
     wrong.retain(|error| !before.contains(error));
     if !wrong.is_empty() {

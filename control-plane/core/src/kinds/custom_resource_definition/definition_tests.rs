@@ -7,7 +7,7 @@ use bosun_proto::{Object, Time};
 use serde_json::{Value, json};
 
 use super::{Definition, name_conflict, version_order};
-use crate::kinds::{Rules, create_warnings};
+use crate::kinds::{Rules, value_rules};
 
 fn definition(spec: &Value) -> CustomResourceDefinition {
     let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}});
@@ -136,14 +136,14 @@ fn a_write_to_the_status_keeps_what_the_server_has_set() {
 }
 
 #[test]
-fn fields_with_the_names_of_built_in_ones_get_no_warnings() {
+fn fields_with_the_names_of_built_in_ones_are_accepted() {
     let schema = json!({"type": "object", "properties": {"csi": {"type": "object"}}});
     let widget = json!({"apiVersion": "example.com/v1", "kind": "Widget", "spec": {"csi": {}}});
     for object in [
         Object::from(definition(&schema)),
         Object::from_any_json(widget).unwrap().0,
     ] {
-        assert_eq!(create_warnings(&object), Vec::<String>::new());
+        assert_eq!(value_rules::errors(&object, []), []);
     }
 }
 

@@ -47,7 +47,32 @@ pub fn job_uid(pod: &Pod) -> Option<&str> {
     (owner.kind == "Job" && owner.name == *group).then_some(&owner.uid)
 }
 
-/// What has no effect in `spec.scheduling`, or another than it says. Earlier releases accepted any value, so none is refused.
+/// The invalid fields of `spec.scheduling`, with paths below the spec, and what is wrong with each.
+pub(in crate::kinds) fn problems(spec: &JobSpec) -> Vec<(String, String)> {
+    let scheduling = spec.scheduling.as_ref();
+    let Some(policy) = scheduling.and_then(|scheduling| scheduling.scheduling_policy.as_ref()) else {
+        return Vec::new();
+    };
+    let min_count = policy.gang.as_ref().and_then(|gang| gang.min_count);
+    let findings = [
+        (
+            policy.gang.is_some() && policy.basic.is_some(),
+            "basic",
+            "set either basic or gang",
+        ),
+        (
+            min_count.is_some_and(|asked| !(1..=parallelism(spec)).contains(&count(asked))),
+            "gang.minCount",
+            "must be between 1 and parallelism",
+        ),
+    ];
+    let found = findings.into_iter().filter(|(applies, ..)| *applies);
+    found
+        .map(|(_, field, problem)| (format!("scheduling.schedulingPolicy.{field}"), problem.to_owned()))
+        .collect()
+}
+
+/// What has no effect in `spec.scheduling`, or another than it says.
 pub(in crate::kinds) fn warnings(spec: &JobSpec, path: &str) -> Vec<String> {
     let Some(scheduling) = &spec.scheduling else {
         return Vec::new();
@@ -65,14 +90,6 @@ pub(in crate::kinds) fn warnings(spec: &JobSpec, path: &str) -> Vec<String> {
         (
             has_gang && !is_gang(spec),
             "schedulingPolicy.gang is ignored: the template has a nodeName or another schedulerName",
-        ),
-        (
-            has_gang && policy.is_some_and(|policy| policy.basic.is_some()),
-            "schedulingPolicy.basic is ignored beside gang; remove one of them",
-        ),
-        (
-            parallelism > 0 && min_count.is_some_and(|count| !(1..=parallelism).contains(&count)),
-            "schedulingPolicy.gang.minCount has to be between 1 and parallelism; the nearest of these numbers counts",
         ),
         (
             min_count.is_some_and(|count| count.min(parallelism) > PODS_MAX),

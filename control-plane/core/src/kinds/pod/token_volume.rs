@@ -1,6 +1,6 @@
 //! The volume that shows a pod's token in its spec, where webhooks and tools look for it. Source of its form: Kubernetes.
 //!
-//! Agents get the pod without this volume, and provide the files as they do for pods of older releases. So the token also works on
+//! Agents get the pod without this volume, and provide the files by themselves. So the token also works on
 //! nodes that cannot mount volumes, and no pod waits for the ConfigMap that the volume names.
 
 use std::sync::LazyLock;

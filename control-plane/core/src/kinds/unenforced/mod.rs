@@ -14,7 +14,7 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::sysctls;
 
-use super::{pod_warnings, tolerated};
+use super::pod_warnings;
 
 /// At most this many warnings are sent: more do not help. The last one then says how many were left out.
 const WARNINGS_MAX: usize = 40;
@@ -252,10 +252,7 @@ impl Warnings {
 
     fn of_pod(&mut self, spec: &PodSpec, path: &str) {
         self.of(IN_PODS, spec, path);
-        for text in tolerated::of_pod(spec, path)
-            .into_iter()
-            .chain(pod_warnings::of_pod(spec, path))
-        {
+        for text in pod_warnings::of_pod(spec, path) {
             self.add(text);
         }
         for (container, path) in containers(spec, path) {

@@ -206,12 +206,12 @@ kind: CronJob
 metadata: {name: c, namespace: default}
 spec:
   schedule: '@daily'
-  jobTemplate: {spec: {scheduling: {schedulingPolicy: {gang: {minCount: 2}}}, template: {spec: {restartPolicy: Never, containers: [{name: a, image: x, command: [sh]}]}}}}
+  jobTemplate: {spec: {scheduling: {disruptionMode: {all: {}}}, template: {spec: {restartPolicy: Never, containers: [{name: a, image: x, command: [sh]}]}}}}
 ",
     );
     let warnings = all_warnings(&created(job));
     let expected = [
-        "spec.jobTemplate.spec.scheduling.schedulingPolicy.gang.minCount has to be",
+        "spec.jobTemplate.spec.scheduling.disruptionMode.all is ignored",
         "spec.jobTemplate.spec.template.spec.containers.image is ignored",
     ];
     assert_eq!(warnings.len(), expected.len());

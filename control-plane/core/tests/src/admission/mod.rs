@@ -18,3 +18,4 @@ mod pod_security_tests;
 mod policies_tests;
 mod priority_tests;
 mod runtime_class_tests;
+mod value_rules_tests;

@@ -54,7 +54,7 @@ fn pods_of_people_and_of_controllers_get_the_settings_of_their_class() {
                 "{fields}"
             );
             let pod = pod.into();
-            assert_eq!(kinds::create_warnings(&pod), [""; 0]);
+            assert_eq!(kinds::value_rules::errors(&pod, []), []);
             let warnings = bosun_core::admission::warnings(&fixture.snapshot(), &pod);
             assert!(warnings.concat().contains("no node has the handler \"kata\""));
         }

@@ -153,7 +153,7 @@ fn look_at(object: &Object, fixture: &Fixture) {
     drop((
         kinds::warnings(object),
         kinds::process_warnings(object),
-        kinds::create_warnings(object),
+        kinds::value_rules::errors(object, []),
     ));
     for field in kinds::selectable_fields(object.kind()) {
         assert!(kinds::selectable_field(object, field).is_some(), "{field}");

@@ -197,11 +197,6 @@ fn younger_jobs_do_not_starve_a_gang_at_a_quota() {
 #[test]
 fn settings_without_their_effect_get_a_warning() {
     for (scheduling, expected) in [
-        (
-            "schedulingPolicy: {gang: {minCount: 0}}",
-            "between 1 and parallelism",
-        ),
-        ("schedulingPolicy: {gang: {}, basic: {}}", "basic is ignored"),
         ("disruptionMode: {all: {}}", "needs schedulingPolicy.gang"),
         (
             "schedulingPolicy: {gang: {minCount: 1}}, disruptionMode: {all: {}}",

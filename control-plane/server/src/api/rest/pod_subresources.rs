@@ -15,9 +15,9 @@ use tonic::{Code, Status};
 
 use super::query::Query;
 use super::request_body::ParsedBody;
-use super::responses::{RestError, add_warnings, response_of_type, success_response};
+use super::responses::{RestError, response_of_type, success_response};
 use super::view::View;
-use super::write::other_name;
+use super::write::check_name;
 use super::{ObjectRequest, Rest};
 
 impl Rest {
@@ -54,7 +54,7 @@ impl Rest {
     /// Deletes the pod if its disruption budgets allow it.
     pub(super) async fn evict(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
         let eviction: Eviction = ParsedBody::parse(&request.headers, body)?.message()?;
-        let warning = other_name(request, &eviction.metadata.unwrap_or_default().name);
+        check_name(request, &eviction.metadata.unwrap_or_default().name)?;
         let mut options = eviction.delete_options.unwrap_or_default();
         if request.query.dry_run()? && options.dry_run.is_empty() {
             options.dry_run.push("All".into());
@@ -64,9 +64,7 @@ impl Rest {
         self.operations
             .evict(self.requester.request_id(&request.headers)?, &eviction)
             .await?;
-        let mut response = success_response(StatusCode::CREATED, None);
-        add_warnings(response.headers_mut(), warning.as_slice());
-        Ok(response)
+        Ok(success_response(StatusCode::CREATED, None))
     }
 
     /// Assigns the pod to a node.

@@ -6,6 +6,8 @@ use bosun_core::refusal::Refusal;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
+use super::responses::RestError;
+
 /// The parameters by name. Unknown ones are ignored, as in Kubernetes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Query {
@@ -70,13 +72,14 @@ impl Query {
     }
 
     /// Whether the request is a dry run: everything happens except storing the result.
-    pub(crate) fn dry_run(&self) -> Result<bool, Refusal> {
+    pub(crate) fn dry_run(&self) -> Result<bool, RestError> {
         match self.text("dryRun") {
             "" => Ok(false),
             "All" => Ok(true),
-            other => Err(Refusal::BadRequest(format!(
-                "dryRun: \"{other}\" is not supported; use All"
-            ))),
+            other => Err(RestError::invalid_parameter(
+                "dryRun",
+                &format!("{other:?} is not supported; use All"),
+            )),
         }
     }
 }
@@ -99,8 +102,8 @@ mod tests {
         assert_eq!((query.text("labelSelector"), query.text("x")), ("a=b c", "y=z"));
         let query = Query::parse(Some("command=a+b&x=1&command=%70%e4%2B&command"));
         assert_eq!(query.bytes("command"), [&b"a b"[..], b"p\xe4+", b""]);
-        assert_eq!(Query::parse(None).dry_run(), Ok(false));
-        assert_eq!(Query::parse(Some("dryRun=All")).dry_run(), Ok(true));
+        assert_eq!(Query::parse(None).dry_run().ok(), Some(false));
+        assert_eq!(Query::parse(Some("dryRun=All")).dry_run().ok(), Some(true));
         assert!(Query::parse(Some("dryRun=Some")).dry_run().is_err());
     }
 }

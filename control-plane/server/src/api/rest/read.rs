@@ -43,21 +43,20 @@ pub(super) fn selection(
 }
 
 /// How recent a list must be, from resourceVersion and resourceVersionMatch.
-fn freshness(query: &Query) -> Result<Freshness, Refusal> {
+fn freshness(query: &Query) -> Result<Freshness, RestError> {
     let version = query.text("resourceVersion");
+    let invalid = |problem: &str| Err(RestError::invalid_parameter("resourceVersionMatch", problem));
     match query.text("resourceVersionMatch") {
-        "" => Freshness::parse(version),
-        _ if version.is_empty() => Err(Refusal::BadRequest(
-            "resourceVersionMatch: is forbidden unless resourceVersion is given, too".into(),
-        )),
-        "NotOlderThan" => Freshness::parse(version),
+        "" => Ok(Freshness::parse(version)?),
+        _ if version.is_empty() => invalid("is forbidden unless resourceVersion is given, too"),
+        "NotOlderThan" => Ok(Freshness::parse(version)?),
         "Exact" if version != "0" => match Freshness::parse(version)? {
             Freshness::NotOlderThan(version) => Ok(Freshness::Exactly(version)),
             other => Ok(other),
         },
-        other => Err(Refusal::BadRequest(format!(
-            "resourceVersionMatch: \"{other}\" cannot be used with resourceVersion {version}; use NotOlderThan"
-        ))),
+        other => invalid(&format!(
+            "{other:?} cannot be used with resourceVersion {version}; use NotOlderThan"
+        )),
     }
 }
 
@@ -79,6 +78,12 @@ impl Rest {
         let (target, query) = (&request.target, &request.query);
         let representation = request.representation()?;
         let selection = selection(target, request.custom.as_ref(), query)?;
+        if query.optional_flag("sendInitialEvents").is_some() {
+            return Err(RestError::invalid_parameter(
+                "sendInitialEvents",
+                "is only for a watch",
+            ));
+        }
         // Source: Kubernetes, where a number below 0 means no limit, too.
         let limit = query
             .number::<i64>("limit")?

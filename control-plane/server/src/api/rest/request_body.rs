@@ -243,7 +243,8 @@ pub(super) fn check_custom_kind(custom: &CustomVersion, document: &Value) -> Res
     Ok(())
 }
 
-fn complaints(unknown: impl Iterator<Item = String>, duplicates: &[String]) -> Vec<String> {
+/// The texts by which Kubernetes reports unknown and duplicate fields.
+pub(super) fn complaints(unknown: impl Iterator<Item = String>, duplicates: &[String]) -> Vec<String> {
     let unknown = unknown.map(|path| format!("unknown field \"{path}\""));
     let duplicates = duplicates
         .iter()

@@ -42,6 +42,15 @@ impl RestError {
         }
     }
 
+    /// A query parameter has a value that the request cannot have.
+    pub(crate) fn invalid_parameter(name: &str, problem: &str) -> Self {
+        Self::Http {
+            code: StatusCode::UNPROCESSABLE_ENTITY,
+            reason: "Invalid",
+            message: format!("{name}: {problem}"),
+        }
+    }
+
     /// The path exists, but does not support this method.
     pub(crate) fn method_not_allowed(method: &http::Method) -> Self {
         Self::Http {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::request_body::{self, ParsedBody, content_type, unsupported_type};
 use super::resource_path::Subresource;
 use super::responses::{RestError, add_warnings, json_response, typed_document};
-use super::write::{other_name, write_options};
+use super::write::{check_name, write_options};
 use super::{ObjectRequest, Rest};
 use crate::api::object_operations::Written;
 use crate::replica::Freshness;
@@ -34,6 +34,7 @@ impl Rest {
             _ => return Err(RestError::method_not_allowed(&request.method)),
         };
         let metadata = wanted.metadata.unwrap_or_default();
+        check_name(request, &metadata.name)?;
         let replicas = wanted.spec.unwrap_or_default().replicas;
         let mut patch = self.replicas_patch(&object, replicas)?;
         // If the client names a uid or version, the object must still have it.
@@ -60,7 +61,7 @@ impl Rest {
                 &options,
             )
             .await?;
-        self.scale_response(request, &metadata.name, written)
+        self.scale_response(&written)
     }
 
     /// Applies the replicas of a Scale to its object, so that they conflict with those of other managers.
@@ -86,13 +87,16 @@ impl Rest {
         applied["kind"] = object.kind_name().into();
         applied["metadata"] = json!({});
         let metadata = &scale["metadata"];
+        if let Some(name) = metadata["name"].as_str() {
+            check_name(request, name)?;
+        }
         for field in ["uid", "resourceVersion"] {
             if !metadata[field].is_null() {
                 applied["metadata"][field] = metadata[field].clone();
             }
         }
         let written = self.apply_document(request, &applied).await?;
-        self.scale_response(request, metadata["name"].as_str().unwrap_or_default(), written)
+        self.scale_response(&written)
     }
 
     fn scale_of(&self, object: &Object) -> Result<Scale, Refusal> {
@@ -103,15 +107,8 @@ impl Rest {
         scale::patch(&self.operations.replica().snapshot(), object, replicas)
     }
 
-    /// The answer to a write whose body had this name.
-    fn scale_response(
-        &self,
-        request: &ObjectRequest,
-        name: &str,
-        written: Written,
-    ) -> Result<Response, RestError> {
+    fn scale_response(&self, written: &Written) -> Result<Response, RestError> {
         let mut response = json_response(StatusCode::OK, &document(&self.scale_of(&written.object)?));
-        add_warnings(response.headers_mut(), other_name(request, name).as_slice());
         add_warnings(response.headers_mut(), &written.warnings);
         Ok(response)
     }

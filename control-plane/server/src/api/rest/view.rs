@@ -215,6 +215,32 @@ impl View {
     }
 }
 
+/// Refuses a change of an Event other than of its metadata and `series`. `changed` has the stored form. Source: Kubernetes.
+pub(super) fn check_event_change(stored: &Object, changed: &Value) -> Result<(), Refusal> {
+    const FIXED: [&str; 6] = [
+        "action",
+        "eventTime",
+        "reason",
+        "related",
+        "reportingInstance",
+        "type",
+    ];
+    // Go writes `{}` for a field that is not set.
+    let is_set =
+        |value: &&Value| !value.is_null() && value.as_object().is_none_or(|fields| !fields.is_empty());
+    let old = stored.to_json();
+    let fixed = FIXED.into_iter().chain(OTHER_NAMES.map(|(name, _)| name));
+    let wrong: Vec<_> = fixed
+        .filter(|name| old.get(name).filter(is_set) != changed.get(name).filter(is_set))
+        .map(|name| FieldError::invalid(other_name(name), "field is immutable: create another Event"))
+        .collect();
+    if wrong.is_empty() {
+        Ok(())
+    } else {
+        Err(Refusal::Invalid(stored.key(), wrong))
+    }
+}
+
 /// The problems of a new Event. Source: Kubernetes, which is lenient only with Events of v1.
 fn problems_of(event: &core_v1::Event) -> Vec<FieldError> {
     let problem = |kind, message: &'static str| {

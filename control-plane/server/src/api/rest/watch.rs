@@ -152,15 +152,17 @@ fn watch_duration(asked: Option<u64>, random: impl FnOnce() -> u64) -> Duration 
 
 /// Whether the client wants the current objects first; `None` if it does not say. Such a client waits for the bookmark
 /// after them, so this parameter must never be ignored.
-pub(super) fn initial_events(query: &Query) -> Result<Option<bool>, Refusal> {
+pub(super) fn initial_events(query: &Query) -> Result<Option<bool>, RestError> {
     let wanted = query.optional_flag("sendInitialEvents");
     match (wanted, query.text("resourceVersionMatch")) {
         (None, "") | (Some(_), "NotOlderThan") => Ok(wanted),
-        (None, _) => Err(Refusal::BadRequest(
-            "resourceVersionMatch: is forbidden for a watch unless sendInitialEvents is given, too".into(),
+        (None, _) => Err(RestError::invalid_parameter(
+            "resourceVersionMatch",
+            "is forbidden for a watch unless sendInitialEvents is given, too",
         )),
-        (Some(_), _) => Err(Refusal::BadRequest(
-            "sendInitialEvents: needs resourceVersionMatch=NotOlderThan".into(),
+        (Some(_), _) => Err(RestError::invalid_parameter(
+            "sendInitialEvents",
+            "needs resourceVersionMatch=NotOlderThan",
         )),
     }
 }

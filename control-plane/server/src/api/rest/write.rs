@@ -2,48 +2,74 @@
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
-use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply, without_stray_namespace};
+use bosun_core::admission::{
+    DeleteRequest, Patch, PatchType, ServerSideApply, invalid_patch, patched, without_stray_namespace,
+};
+use bosun_core::field_error::FieldError;
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::refusal::Refusal;
 use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::meta_v1::{DeleteOptions, StatusDetails};
+use bosun_proto::request_size::check_json;
 use bosun_proto::{Kind, Object};
 use bytes::Bytes;
 use http::{StatusCode, header};
 
 use super::query::Query;
 use super::read::selection;
-use super::request_body::{ParsedBody, check_custom_kind, content_type, unsupported_type};
+use super::request_body::{ParsedBody, check_custom_kind, complaints, content_type, unsupported_type};
 use super::resource_path::Subresource;
 use super::responses::{RestError, add_warnings, json_response, success_response};
-use super::view::View;
-use super::{ObjectRequest, Rest};
+use super::view::{self, View};
+use super::{ObjectRequest, Rest, json_reader};
 use crate::api::list::PageStart;
 use crate::api::object_operations::{WriteOptions, Written};
+use crate::replica::Freshness;
 
-/// Handles unknown and duplicate fields as the client wants: returns them as warnings, ignores them, or refuses the
-/// request.
-fn check_unknown_fields(query: &Query, complaints: Vec<String>) -> Result<Vec<String>, Refusal> {
+/// What the client wants to happen with unknown and duplicate fields.
+fn field_validation(query: &Query) -> Result<UnknownFields, RestError> {
     match query.text("fieldValidation") {
-        "Ignore" => Ok(Vec::new()),
-        "" | "Warn" => Ok(complaints),
-        "Strict" if complaints.is_empty() => Ok(complaints),
-        "Strict" => Err(Refusal::BadRequest(format!(
-            "strict decoding error: {}",
-            complaints.join(", ")
-        ))),
-        other => Err(Refusal::BadRequest(format!(
-            "fieldValidation: \"{other}\" is not supported; use one of: Ignore, Warn, Strict"
-        ))),
+        "Ignore" => Ok(UnknownFields::Drop),
+        "" | "Warn" => Ok(UnknownFields::Warn),
+        "Strict" => Ok(UnknownFields::Refuse),
+        other => {
+            let problem = format!("{other:?} is not supported; use one of: Ignore, Warn, Strict");
+            Err(RestError::invalid_parameter("fieldValidation", &problem))
+        }
     }
 }
 
+/// Handles unknown and duplicate fields as the client wants: returns them as warnings, ignores them, or refuses the
+/// request.
+fn check_unknown_fields(query: &Query, complaints: Vec<String>) -> Result<Vec<String>, RestError> {
+    match field_validation(query)? {
+        UnknownFields::Drop => Ok(Vec::new()),
+        UnknownFields::Refuse if !complaints.is_empty() => {
+            Err(Refusal::BadRequest(format!("strict decoding error: {}", complaints.join(", "))).into())
+        }
+        UnknownFields::Refuse | UnknownFields::Warn => Ok(complaints),
+    }
+}
+
+/// The warnings about fields that a patch has twice. Admission reports a patch that is no JSON.
+fn check_duplicates(request: &ObjectRequest, patch: &Bytes) -> Result<Vec<String>, RestError> {
+    let read = check_json(patch)
+        .ok()
+        .and_then(|()| json_reader::read(patch).ok());
+    let found = complaints(std::iter::empty(), &read.unwrap_or_default().1);
+    if !found.is_empty() && matches!(field_validation(&request.query)?, UnknownFields::Refuse) {
+        let problem = format!("strict decoding error: {}", found.join(", "));
+        return Err(invalid_patch(&request.key()?, problem).into());
+    }
+    check_unknown_fields(&request.query, found)
+}
+
 /// The field manager: the one that the request names or, without that, the program that sends it.
-fn manager(request: &ObjectRequest) -> Result<FieldManager, Refusal> {
+fn manager(request: &ObjectRequest) -> Result<FieldManager, RestError> {
     let named = request.query.text("fieldManager");
     if !named.is_empty() {
         return match FieldManager::problem_of(named) {
-            Some(problem) => Err(Refusal::BadField("fieldManager", problem)),
+            Some(problem) => Err(RestError::invalid_parameter("fieldManager", &problem)),
             None => Ok(FieldManager::new(named)),
         };
     }
@@ -57,7 +83,7 @@ fn manager(request: &ObjectRequest) -> Result<FieldManager, Refusal> {
     }))
 }
 
-pub(super) fn write_options(request: &ObjectRequest) -> Result<WriteOptions, Refusal> {
+pub(super) fn write_options(request: &ObjectRequest) -> Result<WriteOptions, RestError> {
     let mut manager = manager(request)?;
     if let Some(part @ Subresource::EphemeralContainers) = request.target.subresource {
         manager = manager.at(part.name());
@@ -77,30 +103,30 @@ fn object_in_body(request: &ObjectRequest, body: &Bytes) -> Result<(Object, Vec<
         None => body.object(target.view)?,
     };
     let mut object = without_stray_namespace(object);
-    let mut warnings = check_unknown_fields(&request.query, complaints)?;
+    let warnings = check_unknown_fields(&request.query, complaints)?;
     let metadata = object.metadata_mut();
-    if metadata.name.is_empty() {
-        warnings.extend(other_name(request, ""));
-    }
-    for (what, found, wanted) in [
-        ("namespace", &mut metadata.namespace, &target.namespace),
-        ("name", &mut metadata.name, &target.name),
-    ] {
-        if found.is_empty() {
-            found.clone_from(wanted);
-        } else if found != wanted && !wanted.is_empty() {
-            let message =
-                format!("metadata.{what}: is \"{found}\", but the path of the request has \"{wanted}\"");
-            return Err(Refusal::BadRequest(message).into());
-        }
+    check_name(request, &metadata.name)?;
+    let found = &mut metadata.namespace;
+    let wanted = &target.namespace;
+    if found.is_empty() {
+        found.clone_from(wanted);
+    } else if found != wanted && !wanted.is_empty() {
+        let message =
+            format!("metadata.namespace: is \"{found}\", but the path of the request has \"{wanted}\"");
+        return Err(Refusal::BadRequest(message).into());
     }
     Ok((object, warnings))
 }
 
-/// The warning for a body that does not have the name of its path.
-pub(super) fn other_name(request: &ObjectRequest, name: &str) -> Option<String> {
+/// Refuses a body that does not have the name of its path.
+pub(super) fn check_name(request: &ObjectRequest, name: &str) -> Result<(), Refusal> {
     let wanted = &request.target.name;
-    (name != wanted).then(|| format!("metadata.name: Kubernetes would refuse this: set it to \"{wanted}\", as in the path, which counts"))
+    if name == wanted || wanted.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::BadRequest(format!(
+        "metadata.name: is \"{name}\", but the path of the request has \"{wanted}\""
+    )))
 }
 
 /// The kinds that a PUT creates if the object is missing. Source: Kubernetes.
@@ -118,7 +144,6 @@ const CREATED_BY_PUT: [Kind; 10] = [
 ];
 /// The kinds that Kubernetes replaces only if the request has a version.
 const NEED_VERSION: [Kind; 2] = [Kind::Lease, Kind::PodDisruptionBudget];
-const NO_VERSION: &str = "metadata.resourceVersion: Kubernetes would refuse this: set it, or the update overwrites changes that you have not read";
 /// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
 const RETURNED_WHEN_GONE: [Kind; 11] = [
     Kind::CsiDriver,
@@ -149,9 +174,16 @@ impl Rest {
 
     /// Replaces an object, its status, or its finalizers.
     pub(super) async fn update(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
-        let (object, mut warnings) = object_in_body(request, body)?;
+        let (object, warnings) = object_in_body(request, body)?;
         let lacks_version =
             NEED_VERSION.contains(&object.kind()) && object.metadata().resource_version.is_empty();
+        let key = request.key()?;
+        if lacks_version && self.operations.get(&key, Freshness::MostRecent).await.is_ok() {
+            let message = "must be specified for an update: send the one that was read, or use a patch";
+            let wrong = FieldError::invalid("metadata.resourceVersion", message);
+            return Err(Refusal::Invalid(key, vec![wrong]).into());
+        }
+        self.check_event_change(request, |_| Ok(object.to_json())).await?;
         let options = write_options(request)?;
         let id = self.requester.request_id(&request.headers)?;
         let written = match request.target.subresource {
@@ -172,9 +204,6 @@ impl Rest {
                 updated => updated?,
             },
         };
-        if lacks_version {
-            warnings.push(NO_VERSION.into());
-        }
         self.object_response(request, StatusCode::OK, written, warnings)
     }
 
@@ -188,18 +217,23 @@ impl Rest {
             "application/strategic-merge-patch+json" => PatchType::Strategic,
             other => return Err(unsupported_type(other, PATCHES)),
         };
+        if request.query.optional_flag("force").is_some() {
+            return Err(RestError::invalid_parameter(
+                "force",
+                "is only for a server-side apply",
+            ));
+        }
+        let warnings = check_duplicates(request, body)?;
         let patch = Patch {
             patch_type,
             document: &request.target.view.patch(patch_type, body),
-            unknown_fields: match request.query.text("fieldValidation") {
-                "Strict" => UnknownFields::Refuse,
-                "Ignore" => UnknownFields::Drop,
-                _ => UnknownFields::Warn,
-            },
+            unknown_fields: field_validation(&request.query)?,
             other_uid_is_invalid: true,
             is_for_older_autoscaler: request.target.view == View::OlderAutoscaler,
         };
         let key = request.key()?;
+        self.check_event_change(request, |stored| Ok(patched(stored, &patch)?.0.to_json()))
+            .await?;
         let of_status = request.target.subresource == Some(Subresource::Status);
         let id = self.requester.request_id(&request.headers)?;
         let options = write_options(request)?;
@@ -207,7 +241,7 @@ impl Rest {
             .operations
             .patch(id, &key, &patch, of_status, &options)
             .await?;
-        self.object_response(request, StatusCode::OK, written, Vec::new())
+        self.object_response(request, StatusCode::OK, written, warnings)
     }
 
     /// Server-side apply to an object or its status.
@@ -223,9 +257,14 @@ impl Rest {
             check_custom_kind(custom, &document)?;
         }
         let warnings = check_unknown_fields(&request.query, duplicates)?;
-        let written = self
-            .apply_document(request, &request.target.view.stored(document))
-            .await?;
+        let document = request.target.view.stored(document);
+        let merged = |stored: &Object| {
+            let mut changed = stored.to_json();
+            json_patch::merge(&mut changed, &document);
+            Ok(changed)
+        };
+        self.check_event_change(request, merged).await?;
+        let written = self.apply_document(request, &document).await?;
         let code = if written.created {
             StatusCode::CREATED
         } else {
@@ -239,10 +278,10 @@ impl Rest {
         &self,
         request: &ObjectRequest,
         document: &serde_json::Value,
-    ) -> Result<Written, Refusal> {
+    ) -> Result<Written, RestError> {
         if request.query.text("fieldManager").is_empty() {
-            let message = "fieldManager: is required for apply patches: it says whose the fields are";
-            return Err(Refusal::BadRequest(message.into()));
+            let problem = "is required for apply patches: it says whose the fields are";
+            return Err(RestError::invalid_parameter("fieldManager", problem));
         }
         let mut manager = manager(request)?;
         if let Some(part) = request.target.subresource {
@@ -256,7 +295,24 @@ impl Rest {
         };
         let id = self.requester.request_id(&request.headers)?;
         let dry_run = request.query.dry_run()?;
-        self.operations.server_side_apply(id, &apply, dry_run).await
+        Ok(self.operations.server_side_apply(id, &apply, dry_run).await?)
+    }
+
+    /// Refuses a change of an Event that events.k8s.io/v1 does not allow. `change` turns the stored Event into the wanted one.
+    async fn check_event_change(
+        &self,
+        request: &ObjectRequest,
+        change: impl FnOnce(&Object) -> Result<serde_json::Value, Refusal>,
+    ) -> Result<(), RestError> {
+        if request.target.view != View::NewerEvent {
+            return Ok(());
+        }
+        match self.operations.get(&request.key()?, Freshness::MostRecent).await {
+            Ok(stored) => Ok(view::check_event_change(&stored, &change(&stored)?)?),
+            // The write decides whether it creates the Event.
+            Err(Refusal::NotFound(_)) => Ok(()),
+            Err(refusal) => Err(refusal.into()),
+        }
     }
 
     fn object_response(
@@ -281,15 +337,10 @@ impl Rest {
         let key = request.key()?;
         let options = delete_options(request, body)?;
         let deletion = DeleteRequest { key, options };
-        let mut written = self
+        let written = self
             .operations
             .delete(self.requester.request_id(&request.headers)?, &deletion)
             .await?;
-        if request.query.all("propagationPolicy").any(str::is_empty) {
-            let warning =
-                "propagationPolicy: Kubernetes would refuse this: it is empty, so the default was used";
-            written.warnings.push(warning.into());
-        }
         // Clients that wait for the end of the deletion look for the uid in the object or in the details.
         if !written.gone || RETURNED_WHEN_GONE.contains(&request.target.kind()) {
             return self.object_response(request, StatusCode::OK, written, Vec::new());
@@ -346,10 +397,9 @@ const PATCHES: &str = "application/json-patch+json, application/merge-patch+json
 pub(super) fn delete_options(request: &ObjectRequest, body: &Bytes) -> Result<DeleteOptions, RestError> {
     let query = &request.query;
     let mut options = if body.is_empty() {
-        let policy = query.text("propagationPolicy");
         DeleteOptions {
             grace_period_seconds: query.number("gracePeriodSeconds")?,
-            propagation_policy: (!policy.is_empty()).then(|| policy.to_owned()),
+            propagation_policy: query.all("propagationPolicy").next().map(str::to_owned),
             orphan_dependents: query.optional_flag("orphanDependents"),
             ..DeleteOptions::default()
         }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use bosun_core::admission::volume_report;
-use bosun_core::kinds::{persistent_volume, pod};
+use bosun_core::kinds::{self, persistent_volume, pod};
 use bosun_core::node_health::NodeHealth;
+use bosun_core::state::Write;
 use bosun_core::volumes::{self, ClaimFacts, clones};
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::node::{CloneOrder, VolumeReport};
@@ -162,7 +163,7 @@ fn a_source_that_cannot_be_cloned_leaves_the_claim_pending() {
 fn an_ephemeral_volume_uses_only_its_own_claim_which_goes_with_the_pod_also_on_a_lost_node() {
     let mut fixture = cluster();
     add_claim(&mut fixture, "a-v", "ReadWriteOnce", "1Gi");
-    add_ephemeral(&mut fixture, "a", "dataSource: {}");
+    add_ephemeral(&mut fixture, "a", "");
     assert!(why_it_waits(&fixture, "a").contains("was not created for this pod"));
     fixture.delete(&Key::new(Kind::PersistentVolumeClaim, "default", "a-v"), None);
     fixture.settle();
@@ -182,7 +183,16 @@ fn an_ephemeral_volume_uses_only_its_own_claim_which_goes_with_the_pod_also_on_a
 #[test]
 fn a_missing_claim_is_reported_only_when_it_is_overdue() {
     let mut fixture = cluster();
-    add_ephemeral(&mut fixture, "a", "volumeMode: Wrong");
+    // Admission refuses such a pod, but a cluster may have stored it.
+    let spec = pod_spec("volumeMode: Wrong");
+    let yaml =
+        format!("{{apiVersion: v1, kind: Pod, metadata: {{name: a, namespace: default}}, spec: {spec}}}");
+    let mut stored = crate::objects_from_yaml(&yaml).unwrap().remove(0);
+    kinds::fill_defaults(&mut stored);
+    fixture.stamp(|stamp| stamp.complete(&mut stored));
+    kinds::prepare_create(&mut stored, fixture.now());
+    fixture.must(vec![Write::Create(stored)]);
+    fixture.settle();
     assert_eq!(why_it_waits(&fixture, "a"), "");
     fixture.advance(6);
     assert!(why_it_waits(&fixture, "a").contains("was not created"));

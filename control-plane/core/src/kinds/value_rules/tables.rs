@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use bosun_proto::Quantity;
 use serde_json::Value;
 
 use crate::kinds::metadata::BUILT_IN_FINALIZERS;
@@ -122,9 +123,6 @@ const RULES: &[(&str, Rule<Value>)] = &[
             .then(|| "a volume has only storage".into())
     }),
     (".spec.dataSourceRef", data_source),
-    (".spec.overhead", |_| {
-        Some("only a RuntimeClass may set it".into())
-    }),
 ];
 
 /// What is wrong with the value at the path `fields`. The elements of a list have the same path, and need calls of their own.
@@ -193,12 +191,19 @@ fn divisor(selector: &Value) -> Option<String> {
         "1 1k 1M 1G 1T 1P 1E 1Ki 1Mi 1Gi 1Ti 1Pi 1Ei"
     };
     let divisor = text(&selector["divisor"]);
-    let is_allowed = ["", "0"].contains(&divisor) || allowed.split(' ').any(|one| one == divisor);
+    let nanos = |quantity: &str| {
+        Quantity::from(quantity)
+            .amount()
+            .ok()
+            .map(|amount| amount.nanos())
+    };
+    let is_allowed =
+        ["", "0"].contains(&divisor) || allowed.split(' ').any(|one| nanos(one) == nanos(divisor));
     (!is_allowed).then(|| format!("the divisor has to be one of: {allowed}"))
 }
 
 fn hidden_file(path: &str) -> Option<String> {
-    let problem = "names that begin with .. are kept for updates of the volume, and the file may be missing";
+    let problem = "names that begin with .. are kept for updates of the volume";
     path.starts_with("..").then(|| problem.into())
 }
 
@@ -249,8 +254,7 @@ fn projected_paths(volume: &Value) -> Option<String> {
     let paths = sources
         .flat_map(|source| elements(&source["items"]))
         .map(|item| &item["path"]);
-    repeated(paths)
-        .map(|path| format!("the path {path} is there twice, and the later file hides the earlier one"))
+    repeated(paths).map(|path| format!("the path {path} is there twice"))
 }
 
 fn resource_claim(claim: &Value) -> Option<String> {

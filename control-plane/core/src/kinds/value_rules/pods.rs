@@ -5,13 +5,20 @@ use bosun_proto::core_v1::{Container, PodSpec};
 use super::Problem;
 use crate::kinds::persistent_volume_claim::check_claim_spec;
 use crate::kinds::pod::DEFAULT_GRACE_SECONDS;
+use crate::kinds::pod_warnings::has_fraction;
+use crate::kinds::resource_names::is_extended;
 use crate::validation::check::Check;
 use crate::validation::names;
 
 /// A field of a container, whether it is wrong, and why.
 type Rule = (&'static str, fn(&PodSpec, &Container) -> bool, &'static str);
 
-const RULES: [Rule; 4] = [
+const RULES: [Rule; 5] = [
+    (
+        "resources.limits",
+        has_part_of_device,
+        "an extended resource needs a whole number",
+    ),
     (
         "lifecycle",
         sleeps_too_long,
@@ -132,4 +139,9 @@ fn has_only_huge_pages(_: &PodSpec, container: &Container) -> bool {
     let mut names = resources.flat_map(|resources| resources.limits.keys().chain(resources.requests.keys()));
     names.clone().any(|name| name.starts_with("hugepages-"))
         && !names.any(|name| name == "cpu" || name == "memory")
+}
+
+fn has_part_of_device(_: &PodSpec, container: &Container) -> bool {
+    let mut limits = container.resources.iter().flat_map(|resources| &resources.limits);
+    limits.any(|(name, limit)| is_extended(name) && has_fraction(limit))
 }

@@ -32,6 +32,7 @@ pub mod plan;
 pub mod problems;
 pub mod refusal;
 pub mod rehearsal;
+pub mod reserved_names;
 pub mod resource_amounts;
 pub mod root_ca;
 pub mod scale;

@@ -17,17 +17,8 @@ pub const REPOSITORY_VOLUME: &str = "repository";
 pub const KEEP_VARIABLE: &str = "BOSUN_KEEP";
 /// The annotation of a volume on shared storage that the original uses.
 const OF_ORIGINAL: &str = "bosun.dev/of-original";
-
-/// The objects that lead to the original's machines and receivers, or let them in. Drivers would detach the volumes of attachments.
-const REMOVED: [Kind; 7] = [
-    Kind::Node,
-    Kind::Credential,
-    Kind::Invitation,
-    Kind::Notification,
-    Kind::VolumeAttachment,
-    Kind::MutatingWebhookConfiguration,
-    Kind::ValidatingWebhookConfiguration,
-];
+/// Why the Job controller creates no pods for a backup, which would write to the original's repository and prune it.
+pub const NO_BACKUPS: &str = "this cluster is a rehearsal, which makes no backups";
 
 /// Whether this cluster is a rehearsal. It stays one for good.
 pub fn is_on(snapshot: &Snapshot) -> bool {
@@ -75,7 +66,14 @@ pub fn begin(restored: &Snapshot, namespaces: &[String]) -> Result<Snapshot, Str
 fn harmless(original: &Object, namespaces: &[String]) -> Option<Object> {
     let mut object = original.clone();
     match &mut object {
-        _ if REMOVED.contains(&original.kind()) => return None,
+        // These lead to the original's machines and receivers, or let them in. Drivers would detach the volumes of attachments.
+        Object::Node(_)
+        | Object::Credential(_)
+        | Object::Invitation(_)
+        | Object::Notification(_)
+        | Object::VolumeAttachment(_)
+        | Object::MutatingWebhookConfiguration(_)
+        | Object::ValidatingWebhookConfiguration(_) => return None,
         Object::Namespace(settings) if settings.metadata().name == SETTINGS_NAMESPACE => {
             let annotations = &mut Arc::make_mut(settings).metadata_mut().annotations;
             annotations.insert(REHEARSAL_ANNOTATION.into(), namespaces.join(","));
@@ -101,7 +99,20 @@ fn harmless(original: &Object, namespaces: &[String]) -> Option<Object> {
                 .get_or_insert_default()
                 .persistent_volume_reclaim_policy = persistent_volume::RETAIN.into();
         }
-        _ => {}
+        // These reach nothing outside by themselves. Each kind is named, so that a new one needs a decision.
+        #[rustfmt::skip]
+        Object::Namespace(_) | Object::Pod(_) | Object::PodTemplate(_) | Object::Job(_) | Object::ReplicaSet(_)
+        | Object::ReplicationController(_) | Object::Deployment(_) | Object::StatefulSet(_) | Object::DaemonSet(_)
+        | Object::ControllerRevision(_) | Object::HorizontalPodAutoscaler(_) | Object::PodDisruptionBudget(_)
+        | Object::Event(_) | Object::ConfigMap(_) | Object::Secret(_) | Object::Lease(_) | Object::PriorityClass(_)
+        | Object::RuntimeClass(_) | Object::ResourceQuota(_) | Object::LimitRange(_) | Object::ServiceAccount(_)
+        | Object::User(_) | Object::Role(_) | Object::ClusterRole(_) | Object::RoleBinding(_)
+        | Object::ClusterRoleBinding(_) | Object::PersistentVolume(_) | Object::PersistentVolumeClaim(_)
+        | Object::StorageClass(_) | Object::CsiDriver(_) | Object::CsiStorageCapacity(_) | Object::CsiNode(_)
+        | Object::Service(_) | Object::Endpoints(_) | Object::EndpointSlice(_) | Object::Ingress(_)
+        | Object::IngressClass(_) | Object::NetworkPolicy(_) | Object::LoadedImage(_) | Object::ImagePrefetch(_)
+        | Object::CustomObject(_) | Object::CustomResourceDefinition(_) | Object::ApiService(_)
+        | Object::ValidatingAdmissionPolicy(_) | Object::ValidatingAdmissionPolicyBinding(_) => {}
     }
     Some(object)
 }
@@ -115,12 +126,7 @@ pub fn obstacle(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let named = namespaces(snapshot)?;
     let namespace = &pod.metadata().namespace;
     let spec = pod::spec(pod);
-    let mut variables = spec.containers.iter().flat_map(|container| &container.env);
-    let rule = if !named.split(',').any(|name| name == namespace) {
-        format!("starts no pods in the namespace {namespace}")
-    } else if variables.any(|variable| variable.name == KEEP_VARIABLE) {
-        "makes no backups".to_owned()
-    } else {
+    let rule = if named.split(',').any(|name| name == namespace) {
         let shared = spec
             .volumes
             .iter()
@@ -129,6 +135,8 @@ pub fn obstacle(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
             "does not mount the volume {:?}, because the original may use its storage",
             shared.name
         )
+    } else {
+        format!("starts no pods in the namespace {namespace}")
     };
     Some(format!("this cluster is a rehearsal, which {rule}"))
 }

@@ -35,7 +35,7 @@ const CORE: Layers = &[
     &["validation"],
     &["cel"],
     &["kinds"],
-    &["state"],
+    &["reserved_names", "state"],
     &["daily_backups", "maintenance_window", "rehearsal"],
     &["job_dependencies", "plan", "refusal", "volumes"],
     &["isolation_gaps", "metrics", "scale"],

@@ -6,6 +6,7 @@ mod docs;
 mod gates;
 mod layers;
 mod repository;
+mod reserved_names;
 mod scripts;
 mod sources;
 

@@ -32,7 +32,7 @@ pub(crate) fn is_test_file(path: &str) -> bool {
         || path.ends_with("/tests.rs")
 }
 
-fn is_production(path: &str) -> bool {
+pub(crate) fn is_production(path: &str) -> bool {
     PRODUCTION.iter().any(|folder| path.starts_with(folder))
         && !is_test_file(path)
         && !path.starts_with("libraries/host-testing/")

@@ -12,7 +12,7 @@ use crate::kinds::{self, metadata};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Rejection, Snapshot, Write, namespace_accepts};
-use crate::{isolation_gaps, job_dependencies, managed_fields};
+use crate::{isolation_gaps, job_dependencies, managed_fields, reserved_names};
 
 /// Fills in and checks a new object.
 pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) -> Result<Admitted, Refusal> {
@@ -28,6 +28,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     }
     kinds::prepare_create(&mut object, stamp.now);
     let job_warning = pipeline::prepare_single_job(snapshot, &mut object);
+    reserved_names::drop_records(&mut object);
     check_size(&object)?;
     let mut wrong = kinds::validate(&object, snapshot.time_zones());
     wrong.extend(custom::errors(snapshot, None, &object));

@@ -14,14 +14,17 @@ use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
 use crate::refusal::{MODIFIED, Refusal};
 use crate::state::Snapshot;
-use crate::{isolation_gaps, job_dependencies, managed_fields, scale};
+use crate::{isolation_gaps, job_dependencies, managed_fields, reserved_names, scale};
 
 /// Replaces an object except for its status and the fields that the system sets.
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
     object.cut_times();
     let stored = &stored_for(snapshot, &object)?;
-    let ignored = ignored_deletion(stored.metadata(), object.metadata())
-        .or_else(|| ignored_finalizers(stored, &object));
+    let mut ignored = reserved_names::warnings(stored, &object);
+    ignored.extend(
+        ignored_deletion(stored.metadata(), object.metadata())
+            .or_else(|| ignored_finalizers(stored, &object)),
+    );
     object = custom::defaulted(snapshot, completed(snapshot, stored, object))?;
     let is_other = !object.spec_equal(stored)
         || (custom::has_status_as_content(snapshot, &object) && !object.status_equal(stored));
@@ -98,6 +101,7 @@ fn ignored_finalizers(stored: &Object, asked: &Object) -> Option<String> {
 
 /// The object completed with all fields that an update cannot change or may leave out.
 pub(super) fn completed(snapshot: &Snapshot, stored: &Object, mut object: Object) -> Object {
+    reserved_names::keep_stored(stored, &mut object);
     keep_system_fields(stored, &mut object);
     kinds::keep_stored(&mut object, stored);
     if !custom::has_status_as_content(snapshot, &object) {
@@ -121,20 +125,24 @@ pub fn update_status(snapshot: &Snapshot, mut object: Object, now: Time) -> Resu
             object.api_version()
         )));
     }
+    let mut warnings = reserved_names::warnings(stored, &object);
     let changed = with_status_of(stored, &custom::defaulted(snapshot, object)?);
     check(snapshot, stored, &changed, kinds::validate_status_update)?;
     let writes = writes_of(snapshot, stored, changed.clone(), now);
+    warnings.extend(kinds::update_warnings(stored, &changed));
     Ok(Admitted {
         writes,
-        warnings: kinds::update_warnings(stored, &changed),
+        warnings,
         object: changed,
     })
 }
 
 /// The stored object with the changes that an update of the status can make.
 pub(super) fn with_status_of(stored: &Object, object: &Object) -> Object {
+    let mut object = object.clone();
+    reserved_names::keep_stored(stored, &mut object);
     let mut changed = stored.clone();
-    changed.copy_status_from(object);
+    changed.copy_status_from(&object);
     let (metadata, asked) = (changed.metadata_mut(), object.metadata());
     // Source: Kubernetes, which makes these exceptions.
     if !matches!(stored.kind(), Kind::Deployment | Kind::CustomObject) {
@@ -174,7 +182,7 @@ pub fn finalize(snapshot: &Snapshot, object: &Object, now: Time) -> Result<Admit
 }
 
 /// The stored object of a request, if the preconditions on uid and version hold. Its times are cut to the precision
-/// of the API: older servers stored more precise ones, and an object that a client sends back unchanged would look
+/// of the API: stored objects may have more precise ones, and an object that a client sends back unchanged would look
 /// changed.
 pub(super) fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object, Refusal> {
     let key = request_key(object);
@@ -253,7 +261,7 @@ fn check(
         wrong = kinds::validate(object, snapshot.time_zones());
     }
     if !wrong.is_empty() {
-        // An older version may have accepted the object. A new rule does not prevent changes of other fields.
+        // The object may have been stored before a rule existed. The rule does not prevent changes of other fields.
         let before = kinds::validate(stored, snapshot.time_zones());
         wrong.retain(|error| !before.contains(error));
     }

@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Namespace, NamespaceSpec, NamespaceStatus};
-use bosun_proto::network::{POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, SETTINGS_NAMESPACE};
+use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scalars::Time;
 
 use super::pod::node_loss_times::DELAY;
-use super::{Column, Rules, age, metadata, pod_security};
+use super::{Column, Rules, age, pod_security};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
@@ -19,8 +19,8 @@ pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 pub(crate) const PERMANENT: [&str; 3] = ["default", "kube-public", "kube-system"];
 /// The finalizer in `spec.finalizers` that stays until the namespace is empty.
 pub const FINALIZER: &str = "kubernetes";
-/// The annotation of `kube-system` that says against which pods a priority without a class counts: `namespace` or `cluster`. Clusters of
-/// older releases lack it, which means `cluster`.
+/// The annotation of `kube-system` that says against which pods a priority without a class counts: `namespace` or `cluster`. A cluster
+/// without it has `cluster`.
 pub const PRIORITY_SCOPE_ANNOTATION: &str = "bosun.dev/priority-scope";
 /// The annotation by which a namespace gets a larger share of the cluster.
 pub const WEIGHT_ANNOTATION: &str = "bosun.dev/weight";
@@ -81,18 +81,6 @@ impl Rules for Namespace {
     fn keep_stored(&mut self, stored: &Self) {
         let finalizers = &mut self.spec.get_or_insert_default().finalizers;
         finalizers.clone_from(&spec(stored).finalizers);
-        metadata::keep_annotations(self.metadata_mut(), stored.metadata(), leader_annotations(stored));
-        if stored.metadata().name == SETTINGS_NAMESPACE {
-            metadata::keep_annotations(
-                self.metadata_mut(),
-                stored.metadata(),
-                &[
-                    PRIORITY_SCOPE_ANNOTATION,
-                    BACKUP_KEY_ANNOTATION,
-                    BACKUP_DESTINATION_ANNOTATION,
-                ],
-            );
-        }
     }
 
     fn validate(&self) -> Vec<FieldError> {
@@ -115,24 +103,6 @@ impl Rules for Namespace {
                 check.text("", names::qualified_name(finalizer));
             });
         })
-    }
-
-    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
-        Check::collect(|check| {
-            for name in leader_annotations(old) {
-                let [old, new] = [old, self].map(|namespace| namespace.metadata().annotations.get(*name));
-                let way_out = match *name {
-                    LINES_ANNOTATION | REHEARSAL_ANNOTATION => "only the restore of a backup sets it",
-                    MIGRATION_ANNOTATION => "only an upgrade sets it",
-                    _ => "start the servers with --pod-cidr or --service-cidr",
-                };
-                check.unchanged(&format!("metadata.annotations[{name}]"), &old, &new, way_out);
-            }
-        })
-    }
-
-    fn validate_status_update(&self, old: &Self) -> Vec<FieldError> {
-        self.validate_update(old)
     }
 
     const SELECTABLE_FIELDS: &'static [&'static str] = &["status.phase"];
@@ -185,21 +155,6 @@ fn is_issuer(text: &str) -> bool {
         .strip_prefix("https://")
         .filter(|rest| !rest.is_empty() && !rest.starts_with('/'));
     text != TOKEN_AUDIENCE && rest.is_some_and(|rest| rest.bytes().all(is_plain))
-}
-
-/// The annotations that only the leader writes.
-fn leader_annotations(namespace: &Namespace) -> &'static [&'static str] {
-    if namespace.metadata().name == SETTINGS_NAMESPACE {
-        &[
-            POD_CIDR_ANNOTATION,
-            SERVICE_CIDR_ANNOTATION,
-            LINES_ANNOTATION,
-            REHEARSAL_ANNOTATION,
-            MIGRATION_ANNOTATION,
-        ]
-    } else {
-        &[]
-    }
 }
 
 /// The weight of the namespace in fair shares, if it has a valid one.

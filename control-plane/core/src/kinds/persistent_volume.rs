@@ -4,15 +4,14 @@ use std::sync::{Arc, LazyLock};
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{
-    NfsVolumeSource, NodeSelectorRequirement, PersistentVolume, PersistentVolumeSource, PersistentVolumeSpec,
-    PersistentVolumeStatus,
+    NfsVolumeSource, NodeSelectorRequirement, PersistentVolume, PersistentVolumeClaim,
+    PersistentVolumeSource, PersistentVolumeSpec, PersistentVolumeStatus,
 };
 use bosun_proto::scalars::{Quantity, Time};
 pub use bosun_proto::volumes::is_provisioned;
 
-use super::persistent_volume_claim::INCOMING_SUFFIX;
 use super::selector::check_node_selector;
-use super::{Column, Rules, age, external_deletion, or_none, volume_holder};
+use super::{Column, Rules, age, external_deletion, or_none, persistent_volume_claim};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
@@ -86,13 +85,10 @@ impl Rules for PersistentVolume {
         if !external_deletion::breaks_promise(stored) {
             external_deletion::mark(self);
         }
-        // Only a proof changes the holders.
-        volume_holder::keep_stored(self, stored);
     }
 
     /// The phase is not taken from the client: only a volume that a claim of this cluster has had may lose its data.
     fn prepare_create(&mut self, now: Time) {
-        volume_holder::set(self, &[]);
         self.status = Some(PersistentVolumeStatus {
             phase: phase::PENDING.into(),
             last_phase_transition_time: Some(now),
@@ -435,12 +431,11 @@ fn source_names(source: Option<&PersistentVolumeSource>) -> Vec<&'static str> {
 
 /// Retains the volume of a restored incoming claim. The lost cluster may have swapped it in, and deleted the old one.
 /// Also forgets a newer generation, which the lost cluster may have deleted too. If it still exists, its node reports it again.
-pub(crate) fn mark_restored(volume: &mut Arc<PersistentVolume>) {
+pub(crate) fn mark_restored(volume: &mut Arc<PersistentVolume>, claim: Option<&Arc<PersistentVolumeClaim>>) {
     if volume.metadata().annotations.contains_key(NEWER) {
         Arc::make_mut(volume).metadata_mut().annotations.remove(NEWER);
     }
-    let owner = spec(volume).claim_ref.as_ref();
-    if owner.is_some_and(|owner| owner.name.ends_with(INCOMING_SUFFIX)) {
+    if claim.is_some_and(|claim| persistent_volume_claim::is_restored(claim)) {
         let spec = Arc::make_mut(volume).spec.get_or_insert_default();
         spec.persistent_volume_reclaim_policy = RETAIN.into();
     }

@@ -67,16 +67,10 @@ fn text(volume: &PersistentVolume) -> Option<&String> {
     volume.metadata().annotations.get(ANNOTATION)
 }
 
-/// Undoes a client's change of the record, unless the client gives up an unreadable record.
-pub(super) fn keep_stored(volume: &mut PersistentVolume, stored: &PersistentVolume) {
-    if awaits_rebuild(volume) && !is_readable(stored) {
-        return;
-    }
-    let annotations = &mut volume.metadata_mut().annotations;
-    match text(stored) {
-        Some(text) => annotations.insert(ANNOTATION.to_owned(), text.clone()),
-        None => annotations.remove(ANNOTATION),
-    };
+/// Whether a client's update gives up an unreadable record, which is the only change that a client may make.
+pub(crate) fn is_given_up(stored: &Object, sent: &Object) -> bool {
+    let volumes = PersistentVolume::from_object(stored).zip(PersistentVolume::from_object(sent));
+    volumes.is_some_and(|(stored, sent)| awaits_rebuild(sent) && !is_readable(stored))
 }
 
 /// The holders before or after a change; none if the object is missing or no volume.

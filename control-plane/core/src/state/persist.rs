@@ -107,7 +107,12 @@ impl Snapshot {
                 object = at_version(object, version);
                 match &mut object {
                     Object::Node(node) => unknown_pods::set(Arc::make_mut(node)),
-                    Object::PersistentVolume(volume) => persistent_volume::mark_restored(volume),
+                    Object::PersistentVolume(volume) => {
+                        // Claims come before volumes in the kind table, so they have their marks by now.
+                        let owner = persistent_volume::spec(volume).claim_ref.as_ref();
+                        let claim = owner.and_then(|owner| state.find(&owner.namespace, &owner.name));
+                        persistent_volume::mark_restored(volume, claim);
+                    }
                     Object::PersistentVolumeClaim(claim) => persistent_volume_claim::mark_restored(claim),
                     _ => {}
                 }

@@ -34,6 +34,7 @@ mod problems_tests;
 mod properties;
 mod queries;
 mod rehearsal_tests;
+mod reserved_names_tests;
 mod scenarios;
 mod scheduler;
 mod script;

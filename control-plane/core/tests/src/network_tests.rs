@@ -139,7 +139,7 @@ fn a_range_changes_only_while_nothing_uses_it() {
         )
     };
     fixture.apply(&namespace("{}"));
-    assert!(fixture.try_apply(&namespace("{bosun.dev/pod-cidr: x}")).is_err());
+    fixture.apply(&namespace("{bosun.dev/pod-cidr: x}"));
     assert_eq!(
         settings("", "").for_cluster(&fixture.snapshot()),
         other.for_new_cluster()

@@ -1,8 +1,10 @@
 //! A rehearsal starts only the pods that were asked for, and touches nothing of its original.
 
-use bosun_core::kinds::{persistent_volume, pod};
+use bosun_core::kinds::problem::FAILED_CREATE;
+use bosun_core::kinds::{job, persistent_volume, pod};
 use bosun_core::state::encode_snapshot;
 use bosun_core::{admission, rehearsal};
+use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::{Key, Kind};
 use serde_json::json;
@@ -89,24 +91,20 @@ fn shared_storage_is_mounted_only_to_read_a_repository() {
         "Retain"
     );
     assert_eq!(fixture.snapshot().count(Kind::PersistentVolume), 1);
-    for (index, (volume, variable, is_refused)) in [
-        ("name: v, emptyDir: {}", "A", false),
-        ("name: v, emptyDir: {}", "BOSUN_KEEP", true),
-        ("name: v, nfs: {server: s, path: /}", "A", true),
-        ("name: v, csi: {driver: d}", "A", true),
+    for (index, (volume, is_refused)) in [
+        ("name: v, emptyDir: {}", false),
+        ("name: v, nfs: {server: s, path: /}", true),
+        ("name: v, csi: {driver: d}", true),
         (
             "name: v, persistentVolumeClaim: {claimName: share, readOnly: true}",
-            "A",
             true,
         ),
         (
             "name: repository, persistentVolumeClaim: {claimName: share}",
-            "A",
             true,
         ),
         (
             "name: repository, persistentVolumeClaim: {claimName: share, readOnly: true}",
-            "A",
             false,
         ),
     ]
@@ -116,7 +114,7 @@ fn shared_storage_is_mounted_only_to_read_a_repository() {
         for (name, node) in [(format!("free-{index}"), ""), (format!("pinned-{index}"), "copy")] {
             fixture.apply(&format!(
                 "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{nodeName: '{node}', volumes: [{{{volume}}}],
-                  containers: [{{name: a, image: x, env: [{{name: {variable}}}]}}]}}}}"
+                  containers: [{{name: a, image: x}}]}}}}"
             ));
             fixture.settle();
             let found = fixture.get::<Pod>(&name);
@@ -127,5 +125,26 @@ fn shared_storage_is_mounted_only_to_read_a_repository() {
                 "{name}: {why:?}"
             );
         }
+    }
+}
+
+#[test]
+fn no_backup_gets_a_pod() {
+    for (annotations, command, is_backup) in [
+        ("", "bosun-volume-backup", true),
+        ("bosun.dev/backup-of: data", "pg_dump", true),
+        ("", "pg_dump", false),
+    ] {
+        let mut fixture = rehearsal("default");
+        fixture.apply(&format!(
+            "{{apiVersion: batch/v1, kind: CronJob, metadata: {{name: c, annotations: {{{annotations}}}}}, spec: {{schedule: '@daily',
+              jobTemplate: {{spec: {{template: {{spec: {{restartPolicy: Never, containers: [{{name: a, image: x, command: [{command}]}}]}}}}}}}}}}}}"
+        ));
+        fixture.create(job::retry::manual_run(&fixture.get::<CronJob>("c"), "run"));
+        fixture.settle();
+        let run = fixture.get::<Job>("run");
+        let why = job::condition(job::status(&run), FAILED_CREATE).map(|said| said.message.as_str());
+        assert_eq!(why, is_backup.then_some(rehearsal::NO_BACKUPS), "{command}");
+        assert_eq!(running_pods(&fixture).len(), if is_backup { 1 } else { 2 });
     }
 }

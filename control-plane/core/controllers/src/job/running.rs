@@ -3,9 +3,11 @@
 use bosun_core::admission::pod_template;
 use bosun_core::kinds::job;
 use bosun_core::plan::{Plan, objects_in_plan};
-use bosun_core::volumes::backups;
+use bosun_core::rehearsal;
+use bosun_core::volumes::{BACKUP_OF, backups};
 use bosun_proto::Resource;
-use bosun_proto::batch_v1::JobCondition;
+use bosun_proto::batch_v1::{CronJob, JobCondition};
+use bosun_proto::core_v1::PodTemplateSpec;
 use prost::Message;
 
 use super::context::{Draft, JobContext};
@@ -155,10 +157,7 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         draft.plan.requeue_at(until);
         return;
     }
-    let mut template = context.spec.template.clone().unwrap_or_default();
-    let namespace = &context.job.metadata().namespace;
-    backups::complete(context.snapshot, namespace, &mut template);
-    let mut template = match pod_template::admit_for(context.snapshot, context.job.metadata(), &template) {
+    let mut template = match admitted_template(context) {
         Ok(template) => template,
         Err(reason) => return quota::refuse(context, draft, reason),
     };
@@ -188,6 +187,21 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
     }
     draft.active += names.given().len();
     note_created(context, draft, &names);
+}
+
+/// The template for new pods, or why the Job may have none.
+fn admitted_template(context: &JobContext<'_>) -> Result<PodTemplateSpec, String> {
+    let metadata = context.job.metadata();
+    let mut template = context.spec.template.clone().unwrap_or_default();
+    backups::complete(context.snapshot, &metadata.namespace, &mut template);
+    if rehearsal::is_on(context.snapshot) {
+        let has_got_script = context.spec.template.as_ref() != Some(&template);
+        let owner = context.snapshot.controller::<CronJob>(metadata);
+        if has_got_script || owner.is_some_and(|owner| owner.metadata().annotations.contains_key(BACKUP_OF)) {
+            return Err(rehearsal::NO_BACKUPS.to_owned());
+        }
+    }
+    pod_template::admit_for(context.snapshot, metadata, &template)
 }
 
 fn note_created(context: &JobContext<'_>, draft: &mut Draft, names: &NewNames<'_>) {

@@ -27,7 +27,7 @@ pub(super) fn validate_update(old: &ObjectMeta, new: &ObjectMeta) -> Vec<FieldEr
             "was not imported".to_owned(),
             "to replace the CronJob, delete it".to_owned(),
         ),
-        // Older releases have noted no source.
+        // A stored CronJob may have been imported without a source.
         Some(_) | None => return Vec::new(),
     };
     let message = format!(

@@ -46,15 +46,6 @@ pub const DUE_TIME_ANNOTATION: &str = "bosun.dev/due-time";
 pub const QUEUED_ANNOTATION: &str = "bosun.dev/queued";
 /// Annotation, while stored times are in the future: from when the schedule disregards them. The CronJob controller writes it.
 pub const RESUMES_ANNOTATION: &str = "bosun.dev/schedule-resumes";
-/// The annotations that clients cannot set.
-const CONTROLLERS_ANNOTATIONS: [&str; 6] = [
-    unstarted::UNSTARTED_ANNOTATION,
-    longest_runs::LONGEST_RUNS_ANNOTATION,
-    SINCE_ANNOTATION,
-    QUEUED_ANNOTATION,
-    LAST_RESULT_ANNOTATION,
-    RESUMES_ANNOTATION,
-];
 /// The reason of the warning that `concurrencyPolicy: Replace` has stopped a run.
 pub const REPLACED_REASON: &str = "ReplacedJob";
 /// The message of that warning. It names no Job, so that one Event counts all such runs.
@@ -85,19 +76,7 @@ impl Rules for CronJob {
     }
 
     fn prepare_create(&mut self, _now: Time) {
-        let annotations = &mut self.metadata_mut().annotations;
-        annotations.retain(|name, _| !CONTROLLERS_ANNOTATIONS.contains(&name.as_str()));
         self.status = Some(CronJobStatus::default());
-    }
-
-    fn keep_stored(&mut self, stored: &Self) {
-        let annotations = &mut self.metadata_mut().annotations;
-        for name in CONTROLLERS_ANNOTATIONS {
-            match stored.metadata().annotations.get(name) {
-                Some(text) => drop(annotations.insert(name.to_owned(), text.clone())),
-                None => drop(annotations.remove(name)),
-            }
-        }
     }
 
     fn validate(&self) -> Vec<FieldError> {

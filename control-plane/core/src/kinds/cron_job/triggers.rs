@@ -13,8 +13,7 @@ use crate::validation::names;
 
 /// The runs that have yet to start, separated by spaces: `TIME` or `TIME/SUFFIX`.
 pub const TRIGGER_ANNOTATION: &str = "bosun.dev/trigger";
-/// The parameters of waiting runs, as a JSON list of `{"runs": ENTRIES, "env": {NAME: VALUE}}`. They are not in [`TRIGGER_ANNOTATION`],
-/// because clients of 0.5.0 would drop the entries that they cannot read.
+/// The parameters of waiting runs, as a JSON list of `{"runs": ENTRIES, "env": {NAME: VALUE}}`.
 pub const PARAMETERS_ANNOTATION: &str = "bosun.dev/trigger-parameters";
 /// How many runs may wait: more than a year of nights.
 pub const TRIGGERS_MAX: usize = 400;

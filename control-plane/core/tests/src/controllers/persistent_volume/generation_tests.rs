@@ -337,3 +337,17 @@ fn each_restore_begins_a_line() {
     let third = lines::begin(&lines::begin(&fixture.snapshot(), "22222222-2"), "33333333-3");
     assert_eq!(lines::all(&third), [&first[0], "22222222", "33333333"]);
 }
+
+#[test]
+fn a_restore_retains_the_volume_of_an_incoming_claim_but_not_of_a_claim_with_such_a_name() {
+    let mut fixture = database();
+    take(&mut fixture, &MOVE[..4]);
+    add_claim(&mut fixture, "mail.incoming", "ReadWriteOnce", "1Gi");
+    add_pod(&mut fixture, "mail", "mail.incoming");
+    fixture.settle();
+    fixture.restore(&fixture.backup());
+    for (claim, policy) in [(INCOMING, "Retain"), ("mail.incoming", "Delete")] {
+        let spec = volume_of(&fixture, claim).spec.unwrap();
+        assert_eq!(spec.persistent_volume_reclaim_policy, policy, "{claim}");
+    }
+}

@@ -49,6 +49,15 @@ install_requirements() {
     apt_install "$@" || echo "install.sh: warning: apt cannot install $*. Check its sources." >&2
 }
 
+# Has the new program, which is on standard input, check an upgrade before anything is replaced. Programs may not run in /tmp.
+prepare_upgrade() {
+    [ -e "$program" ] && [ -d /run/systemd/system ] || return 0
+    status=0
+    { cat >"$program.new" && chmod 755 "$program.new" && "$program.new" cluster prepare-upgrade </dev/null; } || status=$?
+    rm -f "$program.new"
+    [ "$status" -eq 0 ] || fail 'nothing was installed, for the reason above.'
+}
+
 running_services() {
     for service in bosun-server bosun-agent; do
         if systemctl --quiet is-active "$service" 2>/dev/null; then printf ' %s' "$service"; fi
@@ -82,6 +91,8 @@ running=$(running_services)
 if has apt-get && [ ! -e /usr/local/bin/bosun ] && [ "$(dpkg --print-architecture)" = "$architecture" ]; then
     program=/usr/bin/bosun
     download_package "_$architecture.deb"
+    dpkg-deb --extract "$package" new
+    prepare_upgrade <new/usr/bin/bosun
     install_requirements
     apt_install "./$package" || fail "apt cannot install $package, for the reason above."
     restart="The .deb restarts these services when it replaces the program, so you need not:$running"
@@ -89,6 +100,9 @@ else
     program=/usr/local/bin/bosun
     has tar || fail 'cannot unpack the tarball without tar. Install tar.'
     download_package "-linux-$(uname -m).tar.gz"
+    mkdir new
+    tar -xzf "$package" -C new --strip-components 1 || fail "cannot unpack $package, for the reason above."
+    prepare_upgrade <new/bin/bosun
     if has apt-get; then install_requirements; fi
     tar -xzf "$package" -C /usr/local --strip-components 1 || fail "cannot unpack $package in /usr/local, for the reason above."
     if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi

@@ -4,10 +4,6 @@ use bytes::Bytes;
 
 use crate::api::DialogueStart;
 
-/// Stands in `command` if the real one is in `command_bytes`, which older servers and agents ignore. They find no program of this name and show it in
-/// their error, instead of running a command with changed arguments.
-const NOT_TEXT: &str = "(arguments that are not valid UTF-8 need newer servers and agents)";
-
 impl DialogueStart {
     /// Program and arguments.
     pub fn words(&self) -> Vec<Bytes> {
@@ -29,7 +25,7 @@ impl DialogueStart {
                 ..self
             },
             Err(_) => Self {
-                command: vec![NOT_TEXT.to_owned()],
+                command: Vec::new(),
                 command_bytes: words,
                 ..self
             },

@@ -4,7 +4,7 @@ use prost::Message;
 
 use crate::core_v1::{Container, EphemeralContainer, EphemeralContainerCommon};
 
-/// Part of `status.declaredFeatures` of a node whose agent runs ephemeral containers. Older agents ignore them.
+/// Part of `status.declaredFeatures` of a node whose agent runs ephemeral containers. Only servers of 0.6.0 read it.
 pub const RUNS_EPHEMERAL_CONTAINERS: &str = "bosun.dev/ephemeral-containers";
 
 const SAME_FIELDS: &str = "both messages have the same fields";

@@ -9,13 +9,18 @@ pub const ENTRY_FORMAT_MIN: u32 = 9;
 
 /// Whether a version such as `v1.37.0+bosun.0.6.0` is of [`RELEASE_MIN`] or a later release.
 pub fn is_supported(version: &str) -> bool {
+    version
+        .split_once("bosun.")
+        .is_some_and(|(_, release)| is_supported_release(release))
+}
+
+/// Whether a version such as `0.6.0` or `0.6.0+2ffef0c4` is [`RELEASE_MIN`] or a later release.
+pub fn is_supported_release(release: &str) -> bool {
     let numbers = |release: &str| {
         release
-            .split('.')
+            .split(|sign: char| !sign.is_ascii_digit())
             .map_while(|part| part.parse().ok())
             .collect::<Vec<u32>>()
     };
-    version
-        .split_once("bosun.")
-        .is_some_and(|(_, release)| numbers(release) >= numbers(RELEASE_MIN))
+    numbers(release) >= numbers(RELEASE_MIN)
 }

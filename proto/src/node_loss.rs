@@ -26,7 +26,7 @@ pub const NODE_LOST: &str = "NodeLost";
 pub const LEASE_EXPIRED: &str = "LeaseExpired";
 /// The reason of a container that ended because its node stopped all containers.
 pub const NODE_SHUTDOWN: &str = "NodeShutdown";
-/// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods.
+/// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods. Only servers of 0.6.0 read it.
 pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
 /// Part of `status.declaredFeatures` of a node that can pause no container.
 pub const CANNOT_PAUSE: &str = "bosun.dev/cannot-pause";
@@ -65,7 +65,7 @@ pub enum OnNodeLoss {
 }
 
 impl OnNodeLoss {
-    /// What the pod's status records. For a pod without that record, the rule of releases that know only `stop` and `keep`:
+    /// What the pod's status records. A stored pod may lack that record, and then has `stop` or `keep`:
     /// its annotation decides. Without one, pods of ReplicaSets and DaemonSets are kept, and all others are stopped. Pods of
     /// ReplicaSets with a PersistentVolumeClaim are stopped, too: if a database ran twice, it could ruin its data.
     pub fn of(pod: &Pod) -> Self {

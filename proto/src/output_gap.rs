@@ -1,6 +1,6 @@
 //! The gap mark: a line that stands where output of a container is missing.
 //!
-//! The mark is a part of the text, so it reaches the archive, kubectl and programs of earlier releases. Its time ends with `+00:00`,
+//! The mark is a part of the text, so it reaches the archive and kubectl. Its time ends with `+00:00`,
 //! and that of every other line with `Z`. So in output with times, a container cannot write a line that counts as a mark.
 
 use chrono::{DateTime, Utc};

@@ -9,7 +9,7 @@ pub const MIXED_RUNTIME: &str = "bosun.dev/mixed-runtime";
 /// Part of `status.declaredFeatures` of a node with the runtime `builtin`.
 pub const BUILTIN_RUNTIME: &str = "bosun.dev/builtin-runtime";
 /// Part of `status.declaredFeatures` of a node that has host processes, too, and isolates the pods that run from images. It is
-/// not [`crate::POD_ISOLATION`], because older servers would send such a node pods without [`NEEDS_ISOLATION`].
+/// not [`crate::POD_ISOLATION`], because such a node isolates only the pods with [`NEEDS_ISOLATION`].
 pub const IMAGE_ISOLATION: &str = "bosun.dev/image-isolation";
 /// Part of `status.declaredFeatures` of a node that has host processes, too, and gives each pod from images its own address.
 pub const IMAGE_ADDRESSES: &str = "bosun.dev/image-addresses";
@@ -44,8 +44,7 @@ pub const NO_RUNTIME_HANDLER: &str = "bosun.dev/NoRuntimeHandler";
 /// How the message of a waiting container begins while its image is being pulled.
 pub const PULLING: &str = "pulling image";
 
-/// The word that `bosun run -i` puts before its command. The agent provides this program. An older agent does not, so it never runs
-/// the command without its input.
+/// The word that `bosun run -i` puts before its command. The agent provides this program.
 pub const TETHER: &str = "bosun-tether";
 
 /// A variable of a host process with `hostPID`: for how many seconds its background processes may outlive it. A runtime that waits

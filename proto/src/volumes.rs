@@ -5,11 +5,7 @@ use std::borrow::Cow;
 use crate::Resource;
 use crate::core_v1::{CsiPersistentVolumeSource, PersistentVolume, Pod, Volume};
 
-/// Part of `status.declaredFeatures` of a node whose agent finds the volumes of PersistentVolumeClaims for pods. Servers of 5a823d95
-/// assign pods with claims only to such nodes.
-pub const CLAIMED_VOLUMES: &str = "bosun.dev/claimed-volumes";
-
-/// Part of `status.declaredFeatures` of a node whose agent answers orders to release volumes.
+/// Part of `status.declaredFeatures` of a node whose agent answers orders to release volumes. Only servers of 0.6.0 read it.
 pub const RELEASES_VOLUMES: &str = "bosun.dev/releases-volumes";
 
 /// The condition that an agent reports with its sign-off, if it has released all volumes.
@@ -19,6 +15,7 @@ pub const VOLUMES_RELEASED: &str = "bosun.dev/VolumesReleased";
 pub const DETACH_FENCES: &str = "bosun.dev/detach-fences";
 
 /// Part of `status.declaredFeatures` of a node whose agent makes clones, and finds the claims of `ephemeral` volumes.
+/// Only servers of 0.6.0 read it.
 pub const CLONES_AND_EPHEMERAL_VOLUMES: &str = "bosun.dev/clones-and-ephemeral-volumes";
 
 /// Part of `status.declaredFeatures` of a node whose agent calls CSI drivers. Pods with their volumes go only to such nodes.

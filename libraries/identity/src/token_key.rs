@@ -1,4 +1,4 @@
-//! The shared key, which signs tokens up to release 0.4: JSON Web Tokens (RFC 7519) with one algorithm, HMAC with SHA-256.
+//! The shared key, for tokens whose issuer has no public key: JSON Web Tokens (RFC 7519) with one algorithm, HMAC with SHA-256.
 //!
 //! This uses no library for such tokens. Libraries know many algorithms, and attacks let the token choose one. Here the header
 //! of a token must be equal, byte for byte, to the one that this file writes, so a token has nothing to choose. The usual

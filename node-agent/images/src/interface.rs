@@ -100,7 +100,7 @@ pub struct ImageConfig {
     pub stop_signal: String,
     /// The paths that `VOLUME` names, sorted.
     pub volumes: Vec<String>,
-    /// Such as `arm64`. Empty for images that 0.4.0 has stored.
+    /// Such as `arm64`. Empty if the stored record lacks it.
     #[serde(default)]
     pub architecture: String,
 }

@@ -229,7 +229,7 @@ impl RunState {
 /// What [`super::Runtime::recover`] finds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovery {
-    /// The name and version of the runtime as the Node object shows them, such as `process://0.4.0`.
+    /// The name and version of the runtime as the Node object shows them, such as `process://0.6.0`.
     pub version: String,
     /// The version of the supervisor, if that is from before an upgrade of the agent.
     pub outdated_supervisor: Option<String>,

@@ -4,6 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bosun_proto::minimum_version::RELEASE_MIN;
+
 /// Why a runtime cannot be used at all. The message names the file or feature and the way out.
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
@@ -37,6 +39,18 @@ pub enum RuntimeError {
          seconds to end and keeps how they ended, and start this agent again"
     )]
     ForeignSupervisor {
+        /// Its process.
+        pid: i32,
+        /// The version of its program.
+        version: String,
+    },
+    /// A supervisor before the minimum release.
+    #[error(
+        "a supervisor of bosun {version} (process {pid}) holds the containers of this node, and this release needs one of \
+         {RELEASE_MIN} or newer; drain the node, stop its agent, and end the supervisor with `kill {pid}`, which stops the remaining \
+         containers; then start the new agent, and uncordon the node"
+    )]
+    UnsupportedSupervisor {
         /// Its process.
         pid: i32,
         /// The version of its program.

@@ -154,11 +154,6 @@ pub trait Runtime: Send + Sync + 'static {
     /// Only the control plane knows when the output of a pod may go, so the runtime never decides that itself.
     fn clean_up(&self, what: Cleanup);
 
-    /// Whether [`Cleanup::AllButOutput`] marks a pod as finished even right after [`Cleanup::Pod`].
-    fn can_mark_removed_pods(&self) -> bool {
-        true
-    }
-
     /// Stops every container, with a few seconds to clean up, and starts none any more. Used when the agent stops for
     /// good.
     fn stop_all(&self) -> impl Future<Output = ()> + Send;

@@ -45,7 +45,7 @@ pub struct PodPosition {
         ::prost::alloc::string::String,
         RunPosition,
     >,
-    /// Set with done_at: when the pod got its node, in milliseconds since 1970. Older servers do not set it.
+    /// Set with done_at: when the pod got its node, in milliseconds since 1970.
     #[prost(int64, optional, tag = "3")]
     pub scheduled_at: ::core::option::Option<i64>,
     /// The time from then to the end of the pod.

@@ -166,7 +166,8 @@ pub struct OpenArchive {
     /// As in UploadImageRequest.
     #[prost(string, tag = "6")]
     pub image: ::prost::alloc::string::String,
-    /// The agent may send a warning as `stderr`, before the name of the image concerned. Servers of 0.4.0 would end the upload.
+    /// The agent may send a warning as `stderr`, before the name of the image concerned.
+    /// Always set, because agents of 0.6.0 read it.
     #[prost(bool, tag = "7")]
     pub accepts_warnings: bool,
 }
@@ -1037,7 +1038,7 @@ pub struct SessionOrigin {
     /// As in JoinRequest; at most 64 bytes.
     #[prost(string, tag = "1")]
     pub boot_id: ::prost::alloc::string::String,
-    /// As in JoinResponse. A leader whose leases are shorter ends the session, unless HeartbeatRequest.follows_lease is set.
+    /// As in JoinResponse. Only servers of 0.6.0 read it.
     #[prost(int64, tag = "2")]
     pub lease_ms: i64,
     #[prost(uint64, tag = "3")]
@@ -1229,7 +1230,7 @@ pub struct ClaimedVolume {
     /// For the label of the volume's directory (docs/design/volume-swap.md).
     #[prost(uint64, tag = "23")]
     pub generation: u64,
-    /// Why no container may start with the volume now, for people. Then volume is absent, so that older agents wait too.
+    /// Why no container may start with the volume now, for people. Then volume is absent.
     #[prost(string, tag = "24")]
     pub obstacle: ::prost::alloc::string::String,
 }
@@ -1295,7 +1296,7 @@ pub struct VolumeRemoval {
     /// The last claim that had it. The agent keeps the directory if another one has used it since.
     #[prost(string, tag = "3")]
     pub claim_uid: ::prost::alloc::string::String,
-    /// The agent keeps a directory whose label has a higher generation. Absent from servers of 0.5.0.
+    /// The agent keeps a directory whose label has a higher generation.
     #[prost(uint64, optional, tag = "4")]
     pub generation: ::core::option::Option<u64>,
 }
@@ -1330,7 +1331,7 @@ pub struct VolumeDirectory {
     pub former_claim_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "7")]
     pub generation: u64,
-    /// False for a directory of 0.5.0, whose generation is estimated.
+    /// False for a directory without a label, whose generation is estimated.
     #[prost(bool, tag = "8")]
     pub has_label: bool,
 }
@@ -1407,8 +1408,7 @@ pub struct PodTokens {
     pub pod_uid: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub tokens: ::prost::alloc::vec::Vec<ProjectedToken>,
-    /// Absent if the pod names no ServiceAccount, or wants no token of it. Agents from before this field ignore it, and their pods find no
-    /// API.
+    /// Absent if the pod names no ServiceAccount, or wants no token of it.
     #[prost(message, optional, tag = "3")]
     pub api_access: ::core::option::Option<ApiAccess>,
 }
@@ -1545,7 +1545,7 @@ pub struct HeartbeatRequest {
     /// session's stream is gone.
     #[prost(message, optional, tag = "5")]
     pub origin: ::core::option::Option<SessionOrigin>,
-    /// The agent goes by HeartbeatResponse.lease_ms. Older agents do not, and older servers drop both fields when they relay.
+    /// The agent goes by HeartbeatResponse.lease_ms. Always set, because servers of 0.6.0 read it.
     #[prost(bool, tag = "6")]
     pub follows_lease: bool,
 }
@@ -1575,7 +1575,7 @@ pub struct NodeUsage {
     pub memory_bytes: u64,
     #[prost(message, repeated, tag = "5")]
     pub containers: ::prost::alloc::vec::Vec<ContainerUsage>,
-    /// Processor time since the machine was started, in nanoseconds. 0 from older agents.
+    /// Processor time since the machine was started, in nanoseconds.
     #[prost(uint64, tag = "6")]
     pub cpu_total_nanos: u64,
     /// Since the agent was started: heartbeats that it has also sent through a second server, leases that have expired, and containers
@@ -1615,7 +1615,7 @@ pub struct ContainerUsage {
     pub cpu_nanos: u64,
     #[prost(uint64, tag = "4")]
     pub memory_bytes: u64,
-    /// Processor time since the container was started, in nanoseconds; it never falls while the agent runs. 0 from older agents.
+    /// Processor time since the container was started, in nanoseconds; it never falls while the agent runs.
     #[prost(uint64, tag = "5")]
     pub cpu_total_nanos: u64,
 }
@@ -1644,7 +1644,7 @@ pub struct HeartbeatResponse {
     /// the node was given up before. Then the answer only extends a lease that is still valid; otherwise the agent has to join again.
     #[prost(uint64, tag = "4")]
     pub term: u64,
-    /// How long the lease lasts from the sending of this heartbeat. 0 from older servers: as in JoinResponse.
+    /// How long the lease lasts from the sending of this heartbeat. If 0, as in JoinResponse.
     #[prost(int64, tag = "7")]
     pub lease_ms: i64,
 }
@@ -2014,7 +2014,7 @@ pub struct LogRelay {
     /// Not empty: the logs cannot be had, and why. Nothing follows.
     #[prost(string, tag = "3")]
     pub error: ::prost::alloc::string::String,
-    /// In the first message: the last one will say so. Older agents do not, and then the end of the stream is that of the logs.
+    /// In the first message: the last one will say so. Always set, because servers of 0.6.0 read it.
     #[prost(bool, tag = "4")]
     pub says_last: bool,
     /// Nothing follows. A stream that ends without it has broken off.

@@ -61,23 +61,19 @@ pub struct Welcome {
     /// The supervisor's process.
     #[prost(int32, tag = "3")]
     pub pid: i32,
-    /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
-    /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
-    /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
-    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target,
-    /// 13 for WatchdogQuery, 14 for oom_score_adj, 15 for NetworkNamespaceQuery.
+    /// Always 15, because agents of 0.6.0 read it.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
     #[prost(string, tag = "5")]
     pub runtime: ::prost::alloc::string::String,
-    /// Containers can have volumes. Supervisors from before this field do not say it.
+    /// Containers can have volumes.
     #[prost(bool, tag = "6")]
     pub mounts_volumes: bool,
-    /// No container can be paused. Supervisors from before this field do not say it.
+    /// No container can be paused.
     #[prost(bool, tag = "7")]
     pub cannot_pause: bool,
-    /// Which of cpu, memory and pids cannot be limited. Supervisors from before this field do not say it.
+    /// Which of cpu, memory and pids cannot be limited.
     #[prost(string, repeated, tag = "8")]
     pub missing_controllers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -196,8 +192,6 @@ impl ::prost::Name for ResumeContainer {
 pub struct StartContainer {
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<ContainerId>,
-    /// Supervisors with abilities below 6 decode this field and the values of variables as strings. The encoding is the same, but they close the
-    /// connection if one is not valid UTF-8.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub command: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(message, repeated, tag = "3")]
@@ -212,7 +206,6 @@ pub struct StartContainer {
     pub memory_bytes: ::core::option::Option<u64>,
     #[prost(bool, tag = "8")]
     pub fenced: bool,
-    /// Supervisors from before these fields say 0 as their abilities.
     #[prost(message, repeated, tag = "9")]
     pub mounts: ::prost::alloc::vec::Vec<Mount>,
     #[prost(string, optional, tag = "10")]
@@ -225,8 +218,7 @@ pub struct StartContainer {
     pub stop_signal: ::core::option::Option<i32>,
     #[prost(message, optional, tag = "13")]
     pub user: ::core::option::Option<User>,
-    /// What it reads comes from those who attach; with stdin_once, from the first of them alone. Supervisors from before these
-    /// fields say less than 2 as their abilities.
+    /// What it reads comes from those who attach; with stdin_once, from the first of them alone.
     #[prost(bool, tag = "14")]
     pub stdin: bool,
     #[prost(bool, tag = "15")]
@@ -241,38 +233,34 @@ pub struct StartContainer {
     pub image_entrypoint: bool,
     #[prost(bool, tag = "19")]
     pub host_network: bool,
-    /// Processes and threads at once. A supervisor from before this field lets it have as many as it likes.
+    /// Processes and threads at once.
     #[prost(uint64, optional, tag = "20")]
     pub processes_max: ::core::option::Option<u64>,
-    /// It sees the processes of the node. Supervisors from before this field let none or all see them, by their runtime.
+    /// It sees the processes of the node.
     #[prost(bool, tag = "21")]
     pub host_pid: bool,
-    /// Absent for what the engine lets any do. Supervisors from before this field say less than 5 as their abilities.
+    /// Absent for what the engine lets any do.
     #[prost(message, optional, tag = "22")]
     pub rights: ::core::option::Option<Rights>,
-    /// 0 if it requests none. Supervisors from before this field say less than 7 as their abilities.
+    /// 0 if it requests none.
     #[prost(uint64, tag = "23")]
     pub requested_cpu_milli: u64,
-    /// For a fenced container: how long it runs on after the end of the lease, and how long it may then stay paused. Supervisors from before
-    /// these fields kill it at the end of the lease, which is safe.
+    /// For a fenced container: how long it runs on after the end of the lease, and how long it may then stay paused.
     #[prost(uint32, tag = "24")]
     pub lease_delay_seconds: u32,
     #[prost(uint32, tag = "25")]
     pub pause_limit_seconds: u32,
-    /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
     #[prost(message, repeated, tag = "26")]
     pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
-    /// Only with an image. Supervisors from before this field say less than 10 as their abilities.
+    /// Only with an image.
     #[prost(message, repeated, tag = "27")]
     pub devices: ::prost::alloc::vec::Vec<Device>,
-    /// The image that the agent has unpacked, without an engine. Supervisors from before this field say less than 11 as their
-    /// abilities, and would start a host process.
+    /// The image that the agent has unpacked, without an engine.
     #[prost(message, optional, tag = "28")]
     pub root: ::core::option::Option<ImageRoot>,
-    /// The container whose processes it sees. Supervisors from before this field say less than 12 as their abilities.
+    /// The container whose processes it sees.
     #[prost(message, optional, tag = "29")]
     pub target: ::core::option::Option<ContainerId>,
-    /// Supervisors from before this field say less than 14 as their abilities. They pass on their own value, which no agent has lowered.
     #[prost(int32, tag = "30")]
     pub oom_score_adj: i32,
 }
@@ -487,7 +475,6 @@ pub struct Mount {
     pub sub_path: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub read_only: bool,
-    /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
     #[prost(enumeration = "Propagation", tag = "6")]
     pub propagation: i32,
     #[prost(oneof = "mount::Source", tags = "4, 5")]
@@ -522,7 +509,7 @@ pub struct PodVolume {
     pub memory: bool,
     #[prost(uint64, optional, tag = "3")]
     pub size_limit: ::core::option::Option<u64>,
-    /// To which it belongs, with all that comes to be in it. Supervisors from before this field leave it to their own.
+    /// To which it belongs, with all that comes to be in it.
     #[prost(uint32, optional, tag = "4")]
     pub group: ::core::option::Option<u32>,
 }
@@ -723,7 +710,7 @@ pub struct DiskUsage {
     /// Its output and its writable layer, without volumes.
     #[prost(uint64, tag = "1")]
     pub bytes: u64,
-    /// Of its writable layer. 0 with Docker, and from supervisors of 0.4.0.
+    /// Of its writable layer. 0 with Docker.
     #[prost(uint64, tag = "2")]
     pub inodes: u64,
 }
@@ -738,7 +725,6 @@ impl ::prost::Name for DiskUsage {
     }
 }
 /// Asks for a copy of a directory, made while its writers are frozen. CopyResult follows. The freeze ends with the connection.
-/// Supervisors from before this message say less than 13 as their abilities.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CopyQuery {
     #[prost(bytes = "bytes", tag = "1")]
@@ -989,7 +975,7 @@ pub struct Ended {
     pub started_at: ::core::option::Option<i64>,
     #[prost(int64, tag = "6")]
     pub finished_at: i64,
-    /// It has surely written nothing. Supervisors from before this field leave it open.
+    /// It has surely written nothing.
     #[prost(bool, tag = "7")]
     pub silent: bool,
     /// Absent if it was not measured.
@@ -1102,8 +1088,7 @@ pub struct ExecQuery {
     /// As in StartContainer.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub command: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// ToCommand follows. Supervisors from before these fields say less than 2 as their abilities, and take any further word for
-    /// the end of the connection.
+    /// ToCommand follows.
     #[prost(bool, tag = "3")]
     pub stdin: bool,
     #[prost(bool, tag = "4")]
@@ -1259,8 +1244,7 @@ pub struct PrepareQuery {
     /// Its pod has more than one container.
     #[prost(bool, tag = "12")]
     pub several_containers: bool,
-    /// Programs in its pod find the agent under the name bosun.internal. Supervisors from before this field say less than 8 as their
-    /// abilities.
+    /// Programs in its pod find the agent under the name bosun.internal.
     #[prost(bool, tag = "13")]
     pub uses_api: bool,
     /// As in StartContainer.
@@ -1271,7 +1255,7 @@ pub struct PrepareQuery {
     pub pod_cidr: ::prost::alloc::string::String,
     #[prost(uint32, tag = "16")]
     pub mtu: u32,
-    /// For the pod's own namespaces, by names with dots. Supervisors from before this field say less than 12 as their abilities.
+    /// For the pod's own namespaces, by names with dots.
     #[prost(btree_map = "string, string", tag = "17")]
     pub sysctls: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,

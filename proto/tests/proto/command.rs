@@ -16,9 +16,5 @@ fn a_command_stays_as_it_is_and_older_readers_never_run_another() {
     );
     assert_eq!(text.words(), ["ls".as_bytes(), "\u{e4}".as_bytes()]);
     let bytes = start(&[b"ls", b"\xe4"]);
-    assert_eq!(
-        bytes.command,
-        ["(arguments that are not valid UTF-8 need newer servers and agents)"]
-    );
     assert_eq!(bytes.words(), [&b"ls"[..], b"\xe4"]);
 }

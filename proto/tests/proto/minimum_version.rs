@@ -14,3 +14,12 @@ fn releases_are_compared_by_their_numbers() {
         assert_eq!(is_supported(version), expected, "{version}");
     }
 }
+
+#[test]
+fn the_commit_behind_a_release_does_not_count() {
+    use bosun_proto::minimum_version::{RELEASE_MIN, is_supported_release};
+
+    assert!(is_supported_release(&format!("{RELEASE_MIN}+2ffef0c4")));
+    assert!(!is_supported_release("0.0.1+99"));
+    assert!(!is_supported_release(""));
+}

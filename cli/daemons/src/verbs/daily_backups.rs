@@ -181,6 +181,6 @@ async fn wait_for_backup(client: &Client) -> Result<DailyBackups> {
         sleep(POLL_PAUSE).await;
     }
     bail!(
-        "the daily backups are on, but not every server has made one yet. Servers of 0.5.0 and rehearsals make none; see `bosun status`"
+        "the daily backups are on, but not every server has made one yet. Rehearsals make none; see `bosun status`"
     )
 }

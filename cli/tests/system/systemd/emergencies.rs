@@ -70,9 +70,11 @@ fn a_single_machine_moves_and_keeps_its_cluster() {
     let site = Site::new();
     let first = &site.first;
     first.run(&format!("{INSTALL} -s init"));
-    // As 0.5.0 has left the file.
-    first.run("sudo sed -i /MEMBER_OF/d /etc/bosun/server.env; sudo systemctl restart bosun-server");
-    first.run("sudo grep MEMBER_OF /etc/bosun/server.env");
+    // An upgrade records the cluster, and replaces the timer that the package no longer has.
+    first.run("sudo sed -i /MEMBER_OF/d /etc/bosun/server.env; sudo bosun backup --no-daily");
+    first.run("cd /etc/systemd/system; sudo mkdir -p timers.target.wants; sudo ln -s /gone timers.target.wants/bosun-backup.timer");
+    first.says("sudo bosun cluster prepare-upgrade", "The daily backups replace");
+    first.run("sudo grep MEMBER_OF /etc/bosun/server.env && test ! -L /etc/systemd/system/timers.target.wants/bosun-backup.timer");
     start_database(first, first);
 
     first.change_address(21);

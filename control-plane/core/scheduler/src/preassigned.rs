@@ -69,10 +69,10 @@ pub(crate) fn admit(
     node_info.decide(&requirements.requests, refusal.is_none());
     let Some((reason, message)) = refusal else {
         let policy = node_loss_policy::choose(snapshot, pod, volumes, node);
-        let mut plan = taken(pod, policy.clone(), now);
+        let mut plan = taken(pod, Some(policy.clone()), now);
         plan.writes.extend(volumes.writes(pod, node, now));
         let claims = volumes.on(node);
-        holders::record(snapshot, pod, &claims, name, policy.as_ref(), &mut plan.writes);
+        holders::record(snapshot, pod, &claims, name, Some(&policy), &mut plan.writes);
         return Ok(plan);
     };
     let mut failed = pod.as_ref().clone();

@@ -59,8 +59,7 @@ pub fn bind(
         return Err(Refusal::Forbidden(key.clone(), obstacle));
     }
     let volumes = PodVolumes::of(snapshot, stored, &TakenStorage::default());
-    let on_node_loss =
-        stored_node.and_then(|node| node_loss_policy::choose(snapshot, stored, &volumes, node));
+    let on_node_loss = stored_node.map(|node| node_loss_policy::choose(snapshot, stored, &volumes, node));
     let mut writes = vec![Write::Bind {
         pod: key.clone(),
         expected_version: snapshot.version_of(key),

@@ -41,8 +41,10 @@ pub fn update_ephemeral_containers(
         return Err(Refusal::Invalid(object.key(), wrong));
     }
     let mut warnings = pod_security::check(snapshot, Some(&stored), &object)?;
-    if let Some(reason) = why_never_started(snapshot, old) {
-        return Err(Refusal::Forbidden(object.key(), reason));
+    // `kubectl debug` would wait for the container without a word.
+    if !pod::is_active(old) {
+        let reason = "the pod has ended or is being deleted, so it starts no ephemeral container: use `kubectl debug --copy-to`";
+        return Err(Refusal::Forbidden(object.key(), reason.into()));
     }
     let its_node = snapshot.find::<Node>("", &pod::spec(old).node_name);
     let has_images = from_image(old).or_else(|| its_node.map(|found| !node::runs_processes(found)));
@@ -74,20 +76,4 @@ pub(super) fn with_ephemeral_containers_of(snapshot: &Snapshot, stored: &Object,
         .managed_fields
         .clone_from(&asked.metadata().managed_fields);
     completed(snapshot, stored, changed)
-}
-
-/// Why a new container of this pod might never start. `kubectl debug` would wait for it without a word.
-fn why_never_started(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
-    if !pod::is_active(pod) {
-        return Some("the pod has ended or is being deleted, so it starts no ephemeral container: use `kubectl debug --copy-to`".into());
-    }
-    let name = &pod::spec(pod).node_name;
-    let mut possible = snapshot
-        .all::<Node>(None)
-        .filter(|found| name.is_empty() || found.metadata().name == *name);
-    let outdated = possible.find(|found| !node::runs_ephemeral_containers(found))?;
-    Some(format!(
-        "the agent of node \"{}\" is too old to run ephemeral containers: upgrade it, or use `kubectl debug --copy-to`",
-        outdated.metadata().name
-    ))
 }

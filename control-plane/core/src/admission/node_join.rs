@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
+use bosun_proto::minimum_version::RELEASE_MIN;
 use bosun_proto::network::{NETWORK_CONDITION, TUNNEL_KEY_ANNOTATION};
 use bosun_proto::node_loss::{
     DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, WATCHDOG_ANNOTATION, waits_for_its_node,
@@ -56,6 +57,7 @@ pub fn join(
     allowed: AllowedLabels,
     stamp: &mut Stamp<'_>,
 ) -> Result<(Vec<Write>, String), Refusal> {
+    refuse_unsupported(reported)?;
     let stored = snapshot.find::<Node>("", &reported.metadata().name);
     let mut node = stored.map_or_else(|| new_node(reported, stamp), |stored| stored.as_ref().clone());
     if let Some(stored) = stored.filter(|stored| may_have_other_agent(stored, reported)) {
@@ -89,10 +91,6 @@ pub fn join(
     node::conditions::remove(&mut node, SHUTTING_DOWN);
     node::conditions::remove(&mut node, VOLUMES_RELEASED);
     holders::make_ready(snapshot, &mut node, stamp.now);
-    if !node::follows_node_loss_policies(&node) {
-        // This agent would never report that the condition is over.
-        node::unknown_pods::clear(&mut node);
-    }
     if stored.is_some_and(|stored| **stored == node) {
         return Ok((Vec::new(), node.metadata().uid.clone()));
     }
@@ -113,6 +111,15 @@ pub fn join(
         writes.push(ready_event(snapshot, stored, stamp.now));
     }
     Ok((writes, uid))
+}
+
+fn refuse_unsupported(reported: &Node) -> Result<(), Refusal> {
+    node::unsupported_release(reported).map_or(Ok(()), |release| {
+        let message = format!(
+            "its agent is of {release}, and the servers need {RELEASE_MIN} or newer; upgrade that machine to {RELEASE_MIN} first"
+        );
+        Err(Refusal::Forbidden(reported.key(), message))
+    })
 }
 
 /// Whether the node's last agent had another data directory, and has not signed off. If this agent has the node's key, its directory

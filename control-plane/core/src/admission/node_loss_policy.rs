@@ -20,11 +20,8 @@ use crate::volumes::{ClaimOnNode, PodVolumes, csi, holders};
 pub const CANNOT_BE_PAUSED: &str =
     "cannot be paused, so its node kills it when the servers are out of reach for some seconds";
 
-/// The record for a pod that gets this node. `None` if the node's agent would not follow it.
-pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> Option<NodeLossPolicy> {
-    if !node::follows_node_loss_policies(node) {
-        return None;
-    }
+/// The record for a pod that gets this node.
+pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> NodeLossPolicy {
     let annotations = &pod.metadata().annotations;
     let mut claims = volumes.on(node);
     // A replacement gets ephemeral volumes of its own.
@@ -33,7 +30,7 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
         Some(chosen) => chosen,
         None => default_action(snapshot, pod, &claims, node),
     };
-    Some(NodeLossPolicy {
+    NodeLossPolicy {
         action: action.to_owned(),
         delay_seconds: delay_seconds(snapshot, pod),
         pause_limit_seconds: if action == PAUSE {
@@ -46,7 +43,7 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
         } else {
             0
         },
-    })
+    }
 }
 
 /// The pod's own delay, or else that of its namespace.
@@ -75,7 +72,7 @@ fn needs_fence_of_node(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>
 
 fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {
     let is_on_node = |volume| persistent_volume::only_node(volume) == Some(node.metadata().name.as_str());
-    // `is_fenced` has the rule of older releases, which know no ReplicationControllers.
+    // `is_fenced` has the rule for pods without a record, which knows no ReplicationControllers.
     let is_replica = snapshot
         .controller::<ReplicationController>(pod.metadata())
         .is_some();

@@ -91,16 +91,10 @@ pub(super) fn obstacle(
         ));
     }
     let name = persistent_volume::only_node(volume).filter(|_| is_local)?;
-    match snapshot
+    let is_ready = snapshot
         .find::<Node>("", name)
-        .filter(|node| node::is_ready(node))
-    {
-        Some(node) if node::has_clones_and_ephemeral_volumes(node) => None,
-        Some(_) => Some(format!("the agent of node {name} is too old; upgrade it")),
-        None => Some(format!(
-            "node {name} has its data and is not ready; try again when the node is back"
-        )),
-    }
+        .is_some_and(|node| node::is_ready(node));
+    (!is_ready).then(|| format!("node {name} has its data and is not ready; try again when the node is back"))
 }
 
 /// What the agent has to know about the volume of a claim, until that clone has its directory.

@@ -70,7 +70,7 @@ pub fn of(volume: &PersistentVolume) -> u64 {
         .get(GENERATION)
         .and_then(|text| text.parse().ok());
     recorded.unwrap_or_else(|| {
-        // Servers of 0.5.0 record none at a swap. A volume is named after its first claim.
+        // A stored volume may lack the record, even after a swap. A volume is named after its first claim.
         let was_swapped = !metadata.name.ends_with(directory_owner(volume));
         metadata
             .creation_timestamp

@@ -8,7 +8,7 @@ use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 
 use super::clones::{self, CLONE_OF};
 use super::ephemeral::{self, EPHEMERAL};
-use crate::kinds::{node, persistent_volume};
+use crate::kinds::persistent_volume;
 use crate::state::Snapshot;
 
 /// By the names of the claims.
@@ -53,12 +53,7 @@ impl Origins {
         {
             return Err("node(s) didn't have the volume to be cloned");
         }
-        let is_ordinary = self.sources.is_empty() && self.ephemeral.is_empty();
-        if is_ordinary || node::has_clones_and_ephemeral_volumes(node) {
-            Ok(())
-        } else {
-            Err("node(s) had an agent that is too old for clones and ephemeral volumes")
-        }
+        Ok(())
     }
 
     /// The new volume of a claim, with its origin.

@@ -41,10 +41,6 @@ impl Fixture {
                 capacity: allocatable.clone(),
                 allocatable,
                 conditions: vec![ready],
-                declared_features: vec![
-                    bosun_proto::node_loss::NODE_LOSS_POLICIES.into(),
-                    bosun_proto::volumes::CLONES_AND_EPHEMERAL_VOLUMES.into(),
-                ],
                 ..NodeStatus::default()
             }),
             ..Node::default()

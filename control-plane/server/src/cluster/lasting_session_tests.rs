@@ -38,8 +38,8 @@ fn named(namespace: &str, name: &str) -> ObjectMeta {
 }
 
 impl Agent {
-    /// Joins, and reads the full set. `lease_ms` is what it claims to have got, if not the truth.
-    async fn join(world: &World, server: &str, boot_id: &str, lease_ms: Option<i64>) -> Result<Self, Code> {
+    /// Joins, and reads the full set.
+    async fn join(world: &World, server: &str, boot_id: &str) -> Result<Self, Code> {
         let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(server)).unwrap();
         let mut client = NodeAgentsClient::new(channel.clone());
         let room = json!({"pods": "1"});
@@ -64,7 +64,7 @@ impl Agent {
             session_id: joined.session_id.clone(),
             origin: Some(SessionOrigin {
                 boot_id: boot_id.into(),
-                lease_ms: lease_ms.unwrap_or(joined.lease_ms),
+                lease_ms: joined.lease_ms,
                 term: joined.term,
             }),
         };
@@ -169,7 +169,7 @@ async fn a_follower_needs_no_new_connection_for_its_first_heartbeat() {
     // Servers that have just started connect to each other for other reasons.
     sleep(Duration::from_secs(70)).await;
     let leader = world.leader().unwrap();
-    let agent = Agent::join(&world, &leader, "a", None).await.unwrap();
+    let agent = Agent::join(&world, &leader, "a").await.unwrap();
     let follower = world.running.keys().find(|name| **name != leader).unwrap();
     let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(follower)).unwrap();
     let before = world.network.dialled(&address(&leader));
@@ -185,7 +185,7 @@ async fn a_heartbeat_outlasts_a_short_gap_in_the_contact_of_the_leader_but_not_a
     for (gap_ms, is_answered) in [(50, true), (1_000, false)] {
         let world = three_with_leader().await;
         let leader = world.leader().unwrap();
-        let agent = Agent::join(&world, &leader, "a", None).await.unwrap();
+        let agent = Agent::join(&world, &leader, "a").await.unwrap();
         for follower in world.running.keys().filter(|name| **name != leader) {
             world.network.cut_off(&address(follower));
         }
@@ -207,7 +207,7 @@ async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream
         let mut world = three_with_leader().await;
         let leader = world.leader().unwrap();
         let follower = world.running.keys().filter(|name| **name != leader).nth(place);
-        let mut agent = Agent::join(&world, follower.unwrap(), "a", None).await.unwrap();
+        let mut agent = Agent::join(&world, follower.unwrap(), "a").await.unwrap();
         assert_eq!(agent.heartbeat().await, Ok(agent.joined.term));
         stop_leader(&mut world).await;
 
@@ -237,9 +237,7 @@ async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream
 async fn the_next_leader_takes_over_a_session_whose_server_is_gone_if_the_agent_names_its_origin() {
     for place in 0..2 {
         let mut world = three_with_leader().await;
-        let agent = Agent::join(&world, &world.leader().unwrap(), "a", None)
-            .await
-            .unwrap();
+        let agent = Agent::join(&world, &world.leader().unwrap(), "a").await.unwrap();
         stop_leader(&mut world).await;
         let other = address(world.running.keys().nth(place).unwrap());
         let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &other).unwrap();
@@ -251,7 +249,7 @@ async fn the_next_leader_takes_over_a_session_whose_server_is_gone_if_the_agent_
             })
         };
         let lease_ms = agent.joined.lease_ms;
-        for refused in [None, origin("a", lease_ms + 1), origin(&"a".repeat(65), lease_ms)] {
+        for refused in [None, origin(&"a".repeat(65), lease_ms)] {
             let answer = agent.heartbeat_through(channel.clone(), refused).await;
             assert_eq!(answer, Err(Code::FailedPrecondition));
         }
@@ -261,26 +259,15 @@ async fn the_next_leader_takes_over_a_session_whose_server_is_gone_if_the_agent_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_with_a_shorter_lease_ends_the_session() {
-    let mut world = three_with_leader().await;
-    let mut agent = Agent::join(&world, &world.follower(), "a", Some(16_000))
-        .await
-        .unwrap();
-    stop_leader(&mut world).await;
-    assert_eq!(agent.heartbeat().await, Err(Code::FailedPrecondition));
-    assert!(agent.next_event().await.is_none());
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_second_agent_of_the_node_is_refused_until_the_stream_of_the_first_ends() {
     let world = three_with_leader().await;
     for server in world.running.keys() {
-        let first = Agent::join(&world, server, "a", None).await.unwrap();
-        let second = Agent::join(&world, "b", "b", None).await;
+        let first = Agent::join(&world, server, "a").await.unwrap();
+        let second = Agent::join(&world, "b", "b").await;
         assert_eq!(second.err(), Some(Code::AlreadyExists), "{server}");
         drop(first);
         sleep(LOOK).await;
-        drop(Agent::join(&world, "b", "b", None).await.unwrap());
+        drop(Agent::join(&world, "b", "b").await.unwrap());
         sleep(LOOK).await;
     }
 }
@@ -289,9 +276,9 @@ async fn a_second_agent_of_the_node_is_refused_until_the_stream_of_the_first_end
 async fn a_second_agent_is_also_refused_if_the_server_of_the_first_does_not_say_whether_that_is_connected() {
     let world = three_with_leader().await;
     let follower = world.follower();
-    let _first = Agent::join(&world, &follower, "a", None).await.unwrap();
+    let _first = Agent::join(&world, &follower, "a").await.unwrap();
     world.network.deafen(&address(&follower));
-    let second = Agent::join(&world, &world.leader().unwrap(), "b", None).await;
+    let second = Agent::join(&world, &world.leader().unwrap(), "b").await;
     assert_eq!(second.err(), Some(Code::AlreadyExists));
 }
 
@@ -299,7 +286,7 @@ async fn a_second_agent_is_also_refused_if_the_server_of_the_first_does_not_say_
 #[tokio::test(start_paused = true)]
 async fn a_report_waits_until_the_leader_has_the_state_that_the_agent_has_got() {
     let world = three_with_leader().await;
-    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    let agent = Agent::join(&world, &world.follower(), "a").await.unwrap();
     sleep(Duration::from_millis(500)).await;
     let next = world.running[&world.leader().unwrap()]
         .replica
@@ -323,7 +310,7 @@ async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger()
     let created = others.map(|node| Write::Create(node.into()));
     replica.propose(created.collect()).await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    let agent = Agent::join(&world, &world.follower(), "a").await.unwrap();
     assert_eq!(agent.joined.lease_ms, 14_000);
     create_running_pod(&world).await;
     let snapshot = replica.snapshot();
@@ -351,6 +338,29 @@ async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger()
     }
     let waited = stopped_at.elapsed().as_secs();
     assert!((16..19).contains(&waited), "{waited} s: {:?}", status());
-    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    let agent = Agent::join(&world, &world.follower(), "a").await.unwrap();
     assert_eq!(agent.joined.lease_ms, 8_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_leader_takes_over_the_session_of_an_agent_before_the_minimum_release() {
+    let mut world = three_with_leader().await;
+    let mut agent = Agent::join(&world, &world.follower(), "a").await.unwrap();
+    let replica = world.running[&world.leader().unwrap()].replica.clone();
+    let stored = replica.snapshot().find::<Node>("", NODE).unwrap().clone();
+    let mut old = Node::clone(&stored);
+    let info = old
+        .status
+        .get_or_insert_default()
+        .node_info
+        .get_or_insert_default();
+    info.kubelet_version = "v1.37.0-bosun.0.0.1".into();
+    replica
+        .propose(vec![Write::replace(&stored.into(), old)])
+        .await
+        .unwrap();
+    drop(replica);
+    stop_leader(&mut world).await;
+    assert_eq!(agent.heartbeat().await, Err(Code::FailedPrecondition));
+    assert!(agent.next_event().await.is_none());
 }

@@ -287,7 +287,7 @@ impl NodeAgents for NodeAgentsService {
         let Some(client) = self.log_relays.connect(&first.relay_id) else {
             return Err(Status::not_found("no client waits for this output any more"));
         };
-        let mut is_over = !first.says_last;
+        let mut is_over = false;
         let mut next = Some(first);
         while let Some(chunk) = next {
             is_over |= chunk.last;

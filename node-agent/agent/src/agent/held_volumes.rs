@@ -49,7 +49,7 @@ struct SharedVolume {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FlushReason {
     Ended(VolumeUse),
-    /// The name of a volume and the number of an order. An older agent may have used the volume without a record.
+    /// The name of a volume and the number of an order. The node may have used the volume without a record.
     Ordered(String, u64),
 }
 

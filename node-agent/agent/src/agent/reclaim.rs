@@ -27,7 +27,7 @@ impl<R: Runtime> Agent<R> {
             record.is_evicted || (record.phase == Phase::Failed && self.evictions.is_large(&record.uid))
         });
         for record in culprits {
-            if is_disk_short && self.node.has_images && self.runtime.can_mark_removed_pods() {
+            if is_disk_short && self.node.has_images {
                 // An engine removes a writable layer only together with the output.
                 self.log_uploads.remove_now(&record.uid);
             }

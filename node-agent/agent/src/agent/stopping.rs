@@ -102,8 +102,8 @@ impl<R: Runtime> Agent<R> {
         uids
     }
 
-    /// Stops a pod with containers if the agent shuts down. Pods that arrive meanwhile only wait: if they failed at once, older servers
-    /// would send their replacements here, too.
+    /// Stops a pod with containers if the agent shuts down. Pods that arrive meanwhile only wait: if they failed at once, the servers
+    /// might send their replacements here, too.
     pub(super) fn stop_for_shutdown(&mut self, uid: &str, now: WallTime) {
         let stop = match self.stopping.mode {
             None | Some(ShutdownMode::KeepPods) => return,

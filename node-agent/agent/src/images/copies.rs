@@ -42,7 +42,7 @@ struct CopyTask {
 }
 
 impl Images {
-    /// Starts and ends the tasks, and removes archives. Older servers send no message, so nothing is removed before the first one.
+    /// Starts and ends the tasks, and removes archives. Nothing is removed before the first message.
     pub(super) async fn follow(self: Arc<Self>, mut changes: watch::Receiver<WantedImages>) {
         let mut tasks = BTreeMap::new();
         while changes.changed().await.is_ok() {

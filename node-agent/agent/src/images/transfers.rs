@@ -162,9 +162,7 @@ impl Images {
         let images = stored.await;
         self.archives.discard(&draft).await;
         for (name, image) in images? {
-            if open.accepts_warnings
-                && let Some(mismatch) = image.config.platform_mismatch()
-            {
+            if let Some(mismatch) = image.config.platform_mismatch() {
                 let warning = format!(
                     "node {} can run {name} only with an emulator: {mismatch}; build it with `docker build --platform`",
                     self.node

@@ -13,7 +13,7 @@ use bosun_proto::node_loss::{
 };
 use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
-use bosun_proto::volumes::{CLAIMED_VOLUMES, CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
+use bosun_proto::volumes::{CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION, RUNS_EPHEMERAL_CONTAINERS};
 use bosun_runtime::linux::machine::kernel_release;
 use bosun_runtime::linux::proc::{boot_id, read_proc};
@@ -260,8 +260,8 @@ fn features(config: &Config, runtime: &Recovery, isolates_pods: bool) -> Vec<Str
         Some(BuiltinImages::IfNeeded) => (Some(MIXED_RUNTIME), IMAGE_ISOLATION),
         Some(BuiltinImages::ByDefault) => (Some(BUILTIN_RUNTIME), IMAGE_ISOLATION),
     };
+    // Servers of 0.6.0 read these four.
     [
-        CLAIMED_VOLUMES,
         CLONES_AND_EPHEMERAL_VOLUMES,
         NODE_LOSS_POLICIES,
         RELEASES_VOLUMES,
@@ -303,7 +303,7 @@ mod tests {
             let node = node_object(&config, &machine, &runtime("docker://9"), isolates_pods);
             node.status.unwrap().declared_features
         };
-        assert_eq!((features(true).len(), features(false).len()), (6, 5));
+        assert_eq!((features(true).len(), features(false).len()), (5, 4));
         let mut node = node_object(&config, &machine, &runtime("process://9"), false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;
@@ -351,14 +351,14 @@ mod tests {
     }
 
     #[test]
-    fn older_servers_never_take_a_node_with_host_processes_for_isolating() {
+    fn a_node_with_host_processes_declares_only_the_isolation_of_images() {
         let runtime = Recovery {
             builtin_images: Some(BuiltinImages::ByDefault),
             ..Recovery::default()
         };
         let config = Config::new("node-1", Vec::new(), "/data");
         assert_eq!(
-            features(&config, &runtime, true)[5..],
+            features(&config, &runtime, true)[4..],
             [BUILTIN_RUNTIME, IMAGE_ISOLATION]
         );
     }

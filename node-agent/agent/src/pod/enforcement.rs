@@ -1,8 +1,8 @@
-//! Decides for which pods the fields hold that older agents ignored: `hostAliases`, `dnsConfig`, HTTPS in probes and hooks,
+//! Decides for which pods these fields hold: `hostAliases`, `dnsConfig`, HTTPS in probes and hooks,
 //! `mountPropagation`, the groups of host processes, and limits of disk space.
 //!
-//! An upgrade must not evict or change a pod, so they hold only if no older agent has started it. The agent that starts a pod
-//! with such a field gives it a condition, by which later agents know. Servers of all versions store conditions.
+//! The agent that starts a pod with such a field gives it a condition. A running pod without the condition was started without the
+//! fields, and keeps running without them, because an upgrade must not evict or change a pod.
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod, PodCondition, PodSpec, PodStatus};
@@ -38,7 +38,7 @@ pub(super) fn applies(pod: &Pod) -> bool {
     condition(pod).is_some()
 }
 
-/// The action to run for this pod. Older agents only opened a connection instead of an HTTPS request.
+/// The action to run for this pod. Without the condition, an HTTPS request only opens a connection.
 pub(super) fn action(pod: &Pod, action: Action) -> Action {
     match &action {
         Action::HttpGet(get) if get.scheme != Scheme::Http && !applies(pod) => Action::Connect {
@@ -53,7 +53,7 @@ pub(super) fn action(pod: &Pod, action: Action) -> Action {
     }
 }
 
-/// The Events about fields that this node cannot enforce. The pod runs without them, as it did with older agents.
+/// The Events about fields that this node cannot enforce. The pod runs without them.
 pub(super) fn obstacles(pod: &Pod, node: &NodeFacts) -> Vec<Note> {
     let Some(spec) = pod
         .spec
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fields_hold_unless_an_older_agent_has_started_the_pod() {
+    fn the_fields_hold_unless_the_pod_was_started_without_the_condition() {
         for (of_pod, of_container, expected) in CASES {
             let mut new = assigned(of_pod, of_container, None);
             assert_eq!(enforced(&new), expected);

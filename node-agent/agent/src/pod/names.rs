@@ -110,7 +110,7 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
         file("nsswitch", true, wants_resolver && !has_image, Recipe::NameSwitch),
     ];
     if has_own_name {
-        // An agent of d392794e gave such a pod the shared file.
+        // A running container of such a pod may have mounted the shared file.
         files.push(file("hosts", true, false, Recipe::Hosts(String::new(), None)));
     }
     files

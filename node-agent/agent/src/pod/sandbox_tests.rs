@@ -69,7 +69,7 @@ fn an_agent_that_restarts_in_the_new_sandbox_goes_on_with_the_next_init_containe
 
 #[test]
 fn a_crash_or_a_restart_of_the_agent_repeats_no_init_container() {
-    // An agent of 0.5.0 has recorded no sandbox.
+    // The record of the sandbox may be missing.
     for recorded in [Some(FirstRuns::new()), None] {
         let mut life = initialized("Always");
         life.started("a");

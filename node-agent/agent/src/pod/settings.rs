@@ -231,7 +231,7 @@ impl KnownSettings {
         tokens.data.get(&token_key(audience, expiration_seconds))
     }
 
-    /// Whether programs in a pod can use the API. `None` if the pod does not want it, and with older servers.
+    /// Whether programs in a pod can use the API. `None` if the pod does not want it.
     pub fn api_access(&self, pod_uid: &str) -> Option<ApiAccess<'_>> {
         let entries = &self.by_key.get(&tokens_of(pod_uid))?.binary;
         if let Some(token) = entries.get(API_TOKEN) {

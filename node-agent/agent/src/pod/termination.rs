@@ -112,7 +112,7 @@ pub(super) fn check_deletion(record: &mut PodRecord, now: WallTime) {
     begin_stop(record, Cause::Deleted, now + TimeDelta::seconds(grace));
 }
 
-/// Fails a pod for Windows, unless an older agent has started it.
+/// Fails a pod for Windows, unless it has begun already.
 pub(super) fn check_os(record: &mut PodRecord, now: WallTime, advance: &mut Advance) {
     let os = record.pod.spec.as_ref().and_then(|spec| spec.os.as_ref());
     if os.is_some_and(|os| os.name == "windows") && record.ending.is_none() && !record.has_begun() {

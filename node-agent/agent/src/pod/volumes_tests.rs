@@ -75,7 +75,7 @@ fn the_group_of_the_volumes_may_read_their_files() {
     );
     let new = crate::pod::new_record(pod.clone(), &[], crate::pod::testing::at(0)).pod;
     assert_eq!(files(&new, &knowing()).unwrap()[0].group, Some(7));
-    // The processes of a pod that an older agent has started are not in the group.
+    // The processes of a pod without `bosun.dev/FieldsEnforced` are not in the group.
     for (has_images, expected) in [(true, (Some(7), 0o440)), (false, (None, 0o400))] {
         let node = NodeFacts {
             has_images,

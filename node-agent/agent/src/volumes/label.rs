@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::directories::WantedDirectory;
 
-/// The file with the uids of the PersistentVolume and of the last claim that had the directory. Releases up to 0.5.0 write only this one.
+/// The file with the uids of the PersistentVolume and of the last claim that had the directory. A stored directory may have only this one.
 pub(super) const OWNER: &str = "owner";
 /// The file with the [`Details`], in JSON.
 const DETAILS: &str = "label";
@@ -152,7 +152,7 @@ impl Label {
             .as_ref()
             .map(|details| details.former_claim_uids.clone())
             .unwrap_or_default();
-        // An agent of 0.5.0 has recorded no former claim.
+        // A directory without a label has no record of former claims.
         if self.claim_uid != self.first_claim_uid && !uids.contains(&self.first_claim_uid) {
             uids.insert(0, self.first_claim_uid.clone());
         }

@@ -110,8 +110,8 @@ pub(super) fn container(
     }))
 }
 
-/// The IPC namespace of a container is that of its pod's sandbox container. A sandbox container that an older agent
-/// created does not share its own, and Docker refuses to start containers that ask for it.
+/// The IPC namespace of a container is that of its pod's sandbox container. If a running sandbox container does not
+/// share its own, Docker refuses to start containers that ask for it.
 fn ipc_mode(owner: &str, id: &ContainerId, sandbox: Option<&Value>) -> String {
     let mode = sandbox.and_then(|sandbox| text(sandbox, "/HostConfig/IpcMode"));
     if mode == Some(SHAREABLE) {
@@ -279,7 +279,6 @@ mod tests {
             created["HostConfig"]["IpcMode"].clone()
         };
         assert_eq!(mode("shareable"), json!("container:bosun.o."));
-        // Created by an older agent.
         assert_eq!(mode("private"), json!(""));
     }
 

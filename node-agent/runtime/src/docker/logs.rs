@@ -46,7 +46,7 @@ pub(super) async fn read(
         .get(&format!("/containers/{handle}/json"))
         .await?
         .success()?;
-    // Containers of earlier releases have two files.
+    // A container keeps the number of files with which it was created.
     let files = container.pointer("/HostConfig/LogConfig/Config/max-file");
     let files = files.and_then(|files| files.as_str()?.parse::<usize>().ok());
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);

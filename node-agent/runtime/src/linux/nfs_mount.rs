@@ -19,7 +19,7 @@ use rustix::thread::{set_thread_res_gid, set_thread_res_uid};
 use super::mounts::{create_file, is_mounted};
 
 /// The suffix of the mark that no container has a working mount of the export. The mark says "unused" rather than "used", because
-/// agents of 0.5.0 have left no marks.
+/// a mount point without any mark must count as used.
 const UNUSED: &str = "~";
 /// The suffix of the mark that an earlier mount was detached. The kernel may keep that mount apart from the current one.
 const DETACHED: &str = "!";

@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ use super::message_stream::MessageStream;
 use super::pod_images::{PodImages, entrypoint};
 use super::shared::{Lifetime, RequestedContainer, Shared};
 use super::{
-    COPIES, IMAGES, LASTING_MARKS, NETWORK_NAMESPACES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS,
     copy, health, image_support, logs, messages, network_namespace, prepare, session, streams, usage,
     watchdog,
 };
@@ -45,12 +44,6 @@ use crate::streams::{Exec, StreamRequest};
 
 /// How much longer than the containers the supervisor may take to confirm that all have stopped.
 const STOPPED_MAX: Duration = Duration::from_secs(2);
-/// The error of a command that an older supervisor would not understand.
-const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
-                         replace the supervisor as `bosun status` says";
-/// Why an older supervisor runs no images, copies no volumes, and lends no namespaces.
-const TOO_OLD: &str =
-    "the supervisor of its containers is older than the agent; replace the supervisor as `bosun status` says";
 
 /// The runtime of an agent whose containers are held by a supervisor. If the supervisor dies, requests are sent to the
 /// next one.
@@ -86,7 +79,6 @@ impl SupervisedRuntime {
                 lifetime,
                 requested: Mutex::default(),
                 lease: watch::Sender::new(None),
-                abilities: AtomicU32::new(0),
                 kind: kind.clone(),
                 watchdog_device: OnceLock::new(),
                 stopping: AtomicBool::new(false),
@@ -120,28 +112,16 @@ impl SupervisedRuntime {
     }
 
     async fn image_support(&self) -> Result<ImageSupport, String> {
-        if self.shared.abilities.load(Ordering::Relaxed) < IMAGES {
-            return Ok(ImageSupport::none(TOO_OLD.to_owned()));
-        }
         let stream = self.open(Purpose::ImageSupport(ImageSupportQuery {})).await;
         image_support::read(stream.map_err(|error| error.to_string())?).await
     }
 
-    async fn prepare_by_supervisor(&self, mut preparation: Preparation) -> Result<Prepared, PrepareError> {
-        let ignored = if self.shared.abilities.load(Ordering::Relaxed) < SYSCTLS_AND_TARGETS {
-            preparation
-                .sandbox
-                .drop_sysctls("the supervisor is older than the agent; replace it as `bosun status` says")
-        } else {
-            None
-        };
+    async fn prepare_by_supervisor(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
         let stream = self
             .open(Purpose::Prepare(prepare::encode_query(preparation)))
             .await;
         let stream = stream.map_err(|error| PrepareError::Other(error.to_string()))?;
-        let mut prepared = prepare::read(stream).await?;
-        prepared.ignored_sysctls.extend(ignored);
-        Ok(prepared)
+        prepare::read(stream).await
     }
 
     /// Opens a connection for one request.
@@ -176,6 +156,10 @@ impl Runtime for SupervisedRuntime {
         let queue = queue.ok_or_else(|| RuntimeError::Unfit("the runtime is in use already".to_owned()))?;
         orphans::reap_if_init(&shared.host);
         let end_with_agent = shared.lifetime == Lifetime::WithAgent;
+        if end_with_agent {
+            // A refusal after the takeover would end the containers, together with this connection.
+            connect::check_running(&shared.host, &shared.directory).await?;
+        }
         let take_over = || connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent);
         let mut connection = take_over().await?;
         let theirs = connection.runtime.split_once("://").map_or("", |(name, _)| name);
@@ -203,8 +187,7 @@ impl Runtime for SupervisedRuntime {
         if let RuntimeKind::Containerd(socket) = &shared.kind {
             bosun_host::spawn(check_name_servers(shared.host.clone(), socket.clone()));
         }
-        shared.abilities.store(connection.abilities, Ordering::Relaxed);
-        if let Some(time) = watchdog::configure(shared, connection.abilities).await? {
+        if let Some(time) = watchdog::configure(shared).await? {
             self.watchdog_time.get_or_init(|| time);
         }
         let recovery = Recovery {
@@ -296,9 +279,6 @@ impl Runtime for SupervisedRuntime {
     }
 
     fn resume(&self, id: &ContainerId, lease_end: Instant) {
-        if self.shared.abilities.load(Ordering::Relaxed) < PAUSES {
-            return;
-        }
         let lease_end = lease_enforcement::since_boot(&*self.shared.host.clock, lease_end);
         self.send(Request::Resume(ResumeContainer {
             id: Some(messages::encode_id(id)),
@@ -312,10 +292,6 @@ impl Runtime for SupervisedRuntime {
 
     fn watchdog_time(&self) -> Option<Duration> {
         self.watchdog_time.get().copied()
-    }
-
-    fn can_mark_removed_pods(&self) -> bool {
-        self.shared.abilities.load(Ordering::Relaxed) >= LASTING_MARKS
     }
 
     fn clean_up(&self, what: Cleanup) {
@@ -362,14 +338,7 @@ impl Runtime for SupervisedRuntime {
 
     async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
         let purpose = match request {
-            StreamRequest::Exec(request) => {
-                let query = messages::encode_exec_request(request);
-                let abilities = self.shared.abilities.load(Ordering::Relaxed);
-                if abilities < OTHER_BYTES && !messages::are_utf8(&query.command) {
-                    return Err(StreamError::Failed(ONLY_UTF8.to_owned()));
-                }
-                Purpose::Exec(query)
-            }
+            StreamRequest::Exec(request) => Purpose::Exec(messages::encode_exec_request(request)),
             StreamRequest::Attach { id, stdin } => Purpose::Attach(AttachQuery {
                 id: Some(messages::encode_id(&id)),
                 stdin,
@@ -379,9 +348,6 @@ impl Runtime for SupervisedRuntime {
     }
 
     async fn network_namespace(&self, pod_uid: &str) -> Result<OwnedFd, StreamError> {
-        if self.shared.abilities.load(Ordering::Relaxed) < NETWORK_NAMESPACES {
-            return Err(StreamError::Failed(TOO_OLD.to_owned()));
-        }
         let pod_uid = pod_uid.to_owned();
         let purpose = Purpose::NetworkNamespace(NetworkNamespaceQuery { pod_uid });
         network_namespace::read(self.open(purpose).await?).await
@@ -428,17 +394,11 @@ impl Runtime for SupervisedRuntime {
     }
 
     async fn disk_usage(&self, id: &ContainerId) -> Option<Taken> {
-        if self.shared.abilities.load(Ordering::Relaxed) < POD_FIELDS {
-            return None;
-        }
         let id = Some(messages::encode_id(id));
         usage::read_disk(self.open(Purpose::Disk(DiskQuery { id })).await.ok()?).await
     }
 
     async fn copy_volume(&self, request: VolumeCopy) -> Result<(), String> {
-        if self.shared.abilities.load(Ordering::Relaxed) < COPIES {
-            return Err(format!("the node cannot copy volumes, because {TOO_OLD}"));
-        }
         let stream = self.open(Purpose::Copy(copy::encode_query(request))).await;
         copy::read(stream.map_err(|error| error.to_string())?).await
     }

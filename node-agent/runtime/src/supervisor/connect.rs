@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_proto::minimum_version::is_supported_release;
 use bosun_proto::supervisor::from_supervisor::Event;
 use bosun_proto::supervisor::{FromSupervisor, Hello, TakeOver, Welcome, hello};
 use rustix::fs::readlink;
@@ -14,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
 use super::message_stream::MessageStream;
-use super::{ABILITIES, ABILITIES_MIN, PROTOCOL, messages, pid_path, socket_path};
+use super::{PROTOCOL, messages, pid_path, socket_path};
 use crate::container::Inventory;
 use crate::error::RuntimeError;
 
@@ -37,8 +38,6 @@ pub(super) struct SupervisorConnection {
     pub(super) pid: i32,
     /// The version of its program.
     pub(super) version: String,
-    /// Which features it supports.
-    pub(super) abilities: u32,
     /// Name and version of what runs the containers.
     pub(super) runtime: String,
     /// Whether containers can have volumes.
@@ -55,8 +54,7 @@ impl SupervisorConnection {
     /// Whether the supervisor is from before an upgrade. An upgrade replaces the binary, which Linux then shows as deleted.
     pub(super) fn is_outdated(&self) -> bool {
         let binary = readlink(format!("/proc/{}/exe", self.pid), Vec::new());
-        self.abilities < ABILITIES
-            || self.version != env!("CARGO_PKG_VERSION")
+        self.version != env!("CARGO_PKG_VERSION")
             || binary.is_ok_and(|path| path.as_bytes().ends_with(b" (deleted)"))
     }
 
@@ -108,6 +106,34 @@ pub(super) async fn take_over(
     )))
 }
 
+/// Fails if a supervisor runs in `directory` that an agent of this release cannot work with. Disturbs neither its agent nor its containers.
+pub async fn check_running(host: &Host, directory: &Path) -> Result<(), RuntimeError> {
+    let Ok(stream) = host.network.connect_local(&socket_path(directory)).await else {
+        return Ok(());
+    };
+    let mut stream = MessageStream::new(stream);
+    // To a client without a protocol, a supervisor of any release only says who it is.
+    stream.put(&Hello::default());
+    match timeout(GREETING_MAX, stream.get::<Welcome>()).await {
+        Ok(Ok(Some(welcome))) => require_supported(&welcome),
+        // It has just exited.
+        Ok(Ok(None) | Err(_)) => Ok(()),
+        Err(_) => Err(silent(host, directory)),
+    }
+}
+
+fn require_supported(welcome: &Welcome) -> Result<(), RuntimeError> {
+    let pid = welcome.pid;
+    let version = welcome.version.clone();
+    if !is_supported_release(&version) {
+        Err(RuntimeError::UnsupportedSupervisor { pid, version })
+    } else if welcome.protocol != PROTOCOL {
+        Err(RuntimeError::ForeignSupervisor { pid, version })
+    } else {
+        Ok(())
+    }
+}
+
 /// Opens a connection for one request.
 pub(super) async fn open(
     host: &Host,
@@ -142,18 +168,9 @@ async fn greet(
 ) -> io::Result<Result<SupervisorConnection, RuntimeError>> {
     stream.put(&hello(hello::Purpose::TakeOver(TakeOver { end_with_agent })));
     let closed = || io::Error::from(io::ErrorKind::UnexpectedEof);
-    let Welcome {
-        protocol,
-        version,
-        pid,
-        abilities,
-        runtime,
-        mounts_volumes,
-        cannot_pause,
-        missing_controllers,
-    } = stream.get().await?.ok_or_else(closed)?;
-    if protocol != PROTOCOL || abilities < ABILITIES_MIN {
-        return Ok(Err(RuntimeError::ForeignSupervisor { pid, version }));
+    let welcome = stream.get().await?.ok_or_else(closed)?;
+    if let Err(error) = require_supported(&welcome) {
+        return Ok(Err(error));
     }
     let mut inventory = Inventory::default();
     loop {
@@ -164,13 +181,12 @@ async fn greet(
             if complete {
                 return Ok(Ok(SupervisorConnection {
                     stream,
-                    pid,
-                    version,
-                    abilities,
-                    runtime,
-                    mounts_volumes,
-                    cannot_pause,
-                    missing_controllers,
+                    pid: welcome.pid,
+                    version: welcome.version,
+                    runtime: welcome.runtime,
+                    mounts_volumes: welcome.mounts_volumes,
+                    cannot_pause: welcome.cannot_pause,
+                    missing_controllers: welcome.missing_controllers,
                     inventory,
                 }));
             }

@@ -38,43 +38,34 @@ mod watchdog;
 #[cfg(test)]
 mod connect_tests;
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use bosun_host::Disk;
+
 pub use self::client::SupervisedRuntime;
-pub use self::connect::StartSupervisor;
+pub use self::connect::{StartSupervisor, check_running};
 pub use self::process::{enter_user_namespace, own_command, own_program, serve_kind, supervise};
 pub use self::shared::Lifetime;
 
 /// The version of the protocol. Raised when an older side would misunderstand a message.
 const PROTOCOL: u32 = 1;
-/// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
-/// so the agent must not send it what it does not know.
+/// What a supervisor tells agents of 0.6.0, which would otherwise refuse it.
 const ABILITIES: u32 = 15;
-/// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
-const ABILITIES_MIN: u32 = 5;
-/// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
-const OTHER_BYTES: u32 = 6;
-/// From these abilities on, containers are paused and resumed. Older supervisors kill them at the end of the lease.
-const PAUSES: u32 = 9;
-/// From these abilities on, host aliases, mount propagation and the groups of host processes take effect, and the disk usage of
-/// containers is measured.
-const POD_FIELDS: u32 = 10;
-/// From these abilities on, engines add devices to containers.
-const DEVICES: u32 = 10;
-/// From these abilities on, containers run from images without an engine.
-const IMAGES: u32 = 11;
-/// From these abilities on, sysctls are set, and a container can see the processes of another one.
-const SYSCTLS_AND_TARGETS: u32 = 12;
-/// From these abilities on, volumes are copied.
-const COPIES: u32 = 13;
-/// From these abilities on, the supervisor can feed a watchdog.
-const WATCHDOG: u32 = 13;
-/// From these abilities on, a user may have a name instead of an ID. Older supervisors would run such a container as root.
-const USER_NAMES: u32 = 14;
-/// From these abilities on, a pod that is marked as finished during its removal keeps that mark.
-const LASTING_MARKS: u32 = 14;
-/// From these abilities on, the supervisor lends the network namespaces of pods.
-const NETWORK_NAMESPACES: u32 = 15;
+
+/// The process of the supervisor of `directory`, if one runs or is still stopping its containers.
+pub fn running_pid(disk: &dyn Disk, directory: &Path) -> Option<i32> {
+    let text = disk.read(&pid_path(directory)).ok()?;
+    // Without the lock, another process may have that number by now.
+    let is_locked = disk
+        .lock(&lock_path(directory))
+        .is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+    String::from_utf8_lossy(&text)
+        .trim()
+        .parse()
+        .ok()
+        .filter(|_| is_locked)
+}
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {
@@ -86,7 +77,7 @@ fn lock_path(directory: &Path) -> PathBuf {
     directory.join("supervisor.lock")
 }
 
-/// The file with the supervisor's PID, for people.
+/// The file with the supervisor's PID.
 fn pid_path(directory: &Path) -> PathBuf {
     directory.join("supervisor.pid")
 }

@@ -11,9 +11,7 @@ use bosun_host::Host;
 use bosun_proto::Backoff;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
-use bosun_proto::supervisor::{
-    FromAgent, FromSupervisor, Propagation, SignalContainer, StartContainer, StopAll,
-};
+use bosun_proto::supervisor::{FromAgent, FromSupervisor, SignalContainer, StartContainer, StopAll};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -21,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
 use super::shared::{Lifetime, RequestedContainer, Shared};
-use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, SYSCTLS_AND_TARGETS, USER_NAMES, messages, watchdog};
+use super::{messages, watchdog};
 use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
 use crate::error::RuntimeError;
 use crate::exit::{Ended, StartError};
@@ -69,7 +67,6 @@ pub(super) async fn run(
             }
         }
         connection = connect_again(&shared).await;
-        shared.abilities.store(connection.abilities, Ordering::Relaxed);
         tracing::info!(
             supervisor = connection.pid,
             "connected to the supervisor of this node's containers"
@@ -95,7 +92,7 @@ async fn take_over(shared: &Shared) -> Result<SupervisorConnection, RuntimeError
     let end_with_agent = shared.lifetime == Lifetime::WithAgent;
     let connection =
         connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent).await?;
-    watchdog::configure(shared, connection.abilities).await?;
+    watchdog::configure(shared).await?;
     Ok(connection)
 }
 
@@ -116,14 +113,7 @@ async fn catch_up(
             // It was never started. Or its supervisor died before recording it, and then the container was killed.
             (None, Some(spec)) => {
                 let start = Request::Start(messages::encode_start(spec));
-                send(
-                    shared,
-                    &mut connection.stream,
-                    connection.abilities,
-                    events,
-                    start,
-                )
-                .await;
+                send(shared, &mut connection.stream, events, start).await;
                 continue;
             }
             (None, None) => RunState::Ended(lost(&shared.host)),
@@ -188,7 +178,6 @@ async fn exchange(
     // A receiver does not report the value that was set before it subscribed.
     lease.mark_changed();
     let mut pings = Pings::default();
-    let abilities = connection.abilities;
     let stream = &mut connection.stream;
     loop {
         // While a supervisor stops its containers, it does not answer.
@@ -204,7 +193,7 @@ async fn exchange(
                     lease.mark_unchanged();
                     put_lease(shared, stream);
                 }
-                send(shared, stream, abilities, events, request).await;
+                send(shared, stream, events, request).await;
                 while stream.waiting() < WAITING_BYTES_MAX
                     && let Ok(request) = requests.try_recv()
                 {
@@ -212,7 +201,7 @@ async fn exchange(
                         lease.mark_unchanged();
                         put_lease(shared, stream);
                     }
-                    send(shared, stream, abilities, events, request).await;
+                    send(shared, stream, events, request).await;
                 }
                 pings.send(stream);
             }
@@ -255,76 +244,27 @@ async fn exchange(
 async fn send(
     shared: &Shared,
     stream: &mut MessageStream,
-    abilities: u32,
     events: &mpsc::Sender<RuntimeEvent>,
     request: Request,
 ) {
     if let Request::Start(start) = &request
-        && let Some(obstacle) = obstacle(start, &shared.kind, abilities)
+        && let Some(obstacle) = obstacle(start, &shared.kind)
     {
         let ended = StartError::new(obstacle.to_owned()).into_ended(shared.host.clock.wall());
         let id = messages::decode_id(start.id.clone());
         report(shared, events, id, RunState::Ended(ended)).await;
         return;
     }
-    // It starts anyway, as it did before the upgrade.
-    if let Request::Start(start) = &request
-        && abilities < POD_FIELDS
-        && has_pod_fields(start)
-    {
-        tracing::warn!(
-            container = %messages::decode_id(start.id.clone()),
-            "the supervisor is older than the agent and ignores hostAliases, mountPropagation and the groups of host processes; \
-             replace the supervisor as `bosun status` says"
-        );
-    }
     put(stream, request);
 }
 
-/// Whether a start request has something that needs [`POD_FIELDS`].
-fn has_pod_fields(start: &StartContainer) -> bool {
-    !start.host_aliases.is_empty()
-        || start
-            .mounts
-            .iter()
-            .any(|mount| mount.propagation() == Propagation::Bidirectional)
-        || start
-            .rights
-            .as_ref()
-            .is_some_and(|rights| !rights.groups.is_empty())
-}
-
 /// Why this start request cannot be sent.
-fn obstacle(start: &StartContainer, kind: &RuntimeKind, abilities: u32) -> Option<&'static str> {
-    let values = start.environment.iter().map(|variable| &variable.value);
+fn obstacle(start: &StartContainer, kind: &RuntimeKind) -> Option<&'static str> {
     if start.encoded_len() > START_BYTES_MAX {
         Some("command, args and env are together longer than the kernel accepts")
-    } else if kind.builtin_images().is_some()
-        && !start.image.is_empty()
-        && (start.root.is_none() || abilities < IMAGES)
-    {
+    } else if kind.builtin_images().is_some() && !start.image.is_empty() && start.root.is_none() {
         // It would become a host process.
         Some("its image was not prepared")
-    } else if abilities < DEVICES && !start.devices.is_empty() {
-        Some(
-            "the supervisor of this node's containers is older than the agent and cannot add devices; restart the agent while \
-             the container engine runs, which replaces the supervisor",
-        )
-    } else if abilities < SYSCTLS_AND_TARGETS && start.target.is_some() {
-        Some(
-            "the supervisor of this node's containers is older than the agent and does not know targetContainerName; leave that \
-             out, or replace the supervisor as `bosun status` says",
-        )
-    } else if abilities < USER_NAMES && start.user.as_ref().is_some_and(|user| user.name.is_some()) {
-        Some(
-            "the supervisor of this node's containers is older than the agent and cannot combine runAsGroup with the name of the \
-             image's user; set runAsUser, or replace the supervisor as `bosun status` says",
-        )
-    } else if abilities < OTHER_BYTES && !messages::are_utf8(start.command.iter().chain(values)) {
-        Some(
-            "the supervisor of this node's containers is older than the agent and supports only arguments and environment \
-             variables that are valid UTF-8; replace the supervisor as `bosun status` says",
-        )
     } else {
         None
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bosun_host::Host;
@@ -24,8 +24,6 @@ pub(super) struct Shared {
     pub(super) requested: Mutex<BTreeMap<ContainerId, RequestedContainer>>,
     /// Until when fenced containers may run, as time since boot.
     pub(super) lease: watch::Sender<Option<Duration>>,
-    /// The abilities of the supervisor.
-    pub(super) abilities: AtomicU32,
     /// The runtime that the supervisor uses.
     pub(super) kind: RuntimeKind,
     /// The path of the watchdog device, if the agent has one.

@@ -41,7 +41,11 @@ async fn output_comes_from_the_agent_when_asked_for() {
         data: data.into(),
         ..LogRelay::default()
     };
-    let sent = stream::iter([relay(&relay_id, "one\n"), relay("", "two\n")]);
+    let last = LogRelay {
+        last: true,
+        ..relay("", "two\n")
+    };
+    let sent = stream::iter([relay(&relay_id, "one\n"), last]);
     soon(server.agents().send_logs(sent))
         .await
         .expect("somebody waits");
@@ -108,7 +112,6 @@ async fn the_loss_of_an_agent_is_no_end_of_the_output() {
         panic!("not asked for output");
     };
     let first = stream::iter([LogRelay {
-        says_last: true,
         relay_id: open.relay_id,
         data: "some".into(),
         ..LogRelay::default()
@@ -150,6 +153,7 @@ async fn output_comes_over_a_web_socket_in_the_offered_subprotocol() {
         let relay = LogRelay {
             relay_id: open.relay_id,
             data: "ab".into(),
+            last: true,
             ..LogRelay::default()
         };
         soon(server.agents().send_logs(stream::iter([relay])))

@@ -18,7 +18,6 @@ use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, RunJobRequest};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
-use bosun_proto::pod_runtime::TETHER;
 use bosun_proto::{Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
@@ -385,9 +384,7 @@ impl<'a> Follower<'a> {
         let mut parts = vec![subject.to_owned()];
         parts.extend(index.map(|index| format!("index {index}")));
         parts.push(format!("exit code {}", exit.exit_code));
-        if exit.message.contains(TETHER) {
-            parts.push("the node's agent is too old for -i; upgrade it".to_owned());
-        } else if !is_ordinary {
+        if !is_ordinary {
             parts.extend(
                 [&exit.reason, &exit.message]
                     .into_iter()

@@ -3,7 +3,7 @@
 use super::data_directories::{AGENT_DIRECTORY, DataDirectories};
 use super::role::{agent_client, explain, keyring_client};
 use super::settings::{AGENT_FILE, SERVER_FILE};
-use super::systemd::{self, AGENT_UNIT, BACKUP_TIMER, INIT_UNIT, SERVER_UNIT};
+use super::systemd::{self, AGENT_UNIT, INIT_UNIT, SERVER_UNIT};
 use super::{Options, retirement};
 use crate::verbs::network;
 use anyhow::{Context as _, Result, ensure};
@@ -14,7 +14,7 @@ use bosun_commands::progress::until_done;
 use bosun_commands::verbs::servers::is_silent;
 use bosun_proto::node::ChangeNodeRequest;
 use bosun_proto::node::change_node_request::Change;
-use bosun_runtime::linux::proc::read_proc;
+use bosun_runtime::supervisor::running_pid;
 use clap::Args as ClapArgs;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
@@ -202,19 +202,10 @@ impl Departure<'_> {
 
     /// The process of the supervisor, if one runs.
     fn supervisor(&self) -> Option<Pid> {
-        let disk = &*self.context.host.disk;
-        let text = disk
-            .read(&Path::new(AGENT_DIRECTORY).join("supervisor.pid"))
-            .ok()?;
-        let number: i32 = String::from_utf8_lossy(&text).trim().parse().ok()?;
-        // Another process may have its number by now.
-        let words = read_proc(disk, &format!("/proc/{number}/cmdline"))?;
-        Pid::from_raw(number)
-            .filter(|_| words.contains(&format!("supervisor\0--directory\0{AGENT_DIRECTORY}\0")))
+        Pid::from_raw(running_pid(&*self.context.host.disk, Path::new(AGENT_DIRECTORY))?)
     }
 
     async fn clean(&self) -> Result<()> {
-        systemd::disable(BACKUP_TIMER).await?;
         systemd::disable(SERVER_UNIT).await?;
         network::remove(self.context, None).await?;
         let mut kept = Vec::new();

@@ -19,6 +19,7 @@ mod settings;
 mod sight;
 mod summary;
 mod systemd;
+mod upgrade;
 
 use self::data_directories::DataDirectories;
 use self::findings::Severity;
@@ -26,7 +27,7 @@ use self::machine::Machine;
 pub(crate) use self::membership::sign_of_membership;
 use self::role::Role;
 use self::set_up::SetUp;
-use self::settings::{Peers, SERVER_FILE, SERVER_PORT, Wanted};
+use self::settings::{Peers, SERVER_PORT, Wanted};
 use self::sight::Sight;
 use crate::verbs::server::{Servers, parse_servers};
 use anyhow::{Context as _, Result, bail, ensure};
@@ -38,7 +39,6 @@ use bosun_core::network::RangeSettings;
 use bosun_proto::node::CheckNodeRequest;
 use clap::{Args as ClapArgs, Subcommand};
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::Path;
 use std::time::Duration;
 
 /// The kernel reaches this address by the default route. It is reserved for documentation (RFC 5737), and nothing is sent to it.
@@ -77,9 +77,9 @@ enum Action {
     },
     /// Drain this machine, remove its node and server from the cluster, and clean it. Deletes no data
     Leave(leave::Args),
-    /// Record the cluster of a first server that 0.5.0 has set up; the server's unit runs this
+    /// Check that the services can restart with this binary; the packages run this
     #[command(hide = true)]
-    Record,
+    PrepareUpgrade,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -128,7 +128,13 @@ pub async fn run(context: &CommandContext, Args { action, options }: Args) -> Re
     let directories = DataDirectories::inspect(&*context.host.disk)?;
     let role = match action {
         Action::Leave(args) => return Box::pin(leave::run(context, &options, &args, directories)).await,
-        Action::Record => return record(context, &directories),
+        Action::PrepareUpgrade => {
+            Box::pin(upgrade::check(context, &directories)).await?;
+            if options.dry_run {
+                return Ok(());
+            }
+            return Box::pin(upgrade::carry_over(context, &directories)).await;
+        }
         Action::Init(args) => Role::OwnServer(Box::new(args.read(context, &options, &directories)?)),
         Action::Join {
             control_plane: Some(Servers(servers)),
@@ -154,17 +160,6 @@ pub async fn run(context: &CommandContext, Args { action, options }: Args) -> Re
         return set_up.show();
     }
     Box::pin(set_up.carry_out()).await
-}
-
-fn record(context: &CommandContext, directories: &DataDirectories) -> Result<()> {
-    if let Some(authority) = settings::unrecorded_cluster(directories) {
-        let text = settings::as_member(&directories.server.service.settings, authority);
-        context
-            .host
-            .disk
-            .write_secret(Path::new(SERVER_FILE), text.as_bytes())?;
-    }
-    Ok(())
 }
 
 /// Checks the machine and the cluster, and decides what to write. Changes nothing.

@@ -219,7 +219,7 @@ impl Restore {
         parts.join("\n\n")
     }
 
-    /// Backups of 0.5.0 do not say which machines had servers. `bosun cluster` gives most clusters three.
+    /// A backup may not say which machines had servers. `bosun cluster` gives most clusters three.
     fn join_command(&self, name: &String, address: &str) -> String {
         let servers = &self.backup.servers;
         if servers.contains(name) || (servers.is_empty() && self.backup.state().count(Kind::Node) <= 3) {

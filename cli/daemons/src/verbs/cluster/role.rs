@@ -231,12 +231,6 @@ pub(super) fn decode_keyring(content: &[u8]) -> Result<Keyring, UsageError> {
 
 /// Names the cure for a failed check of the node.
 pub(super) fn explain(error: ApiError) -> anyhow::Error {
-    // Older servers refuse an unknown key before they look for the call.
-    if error.is_unknown_call() || error.reason() == Some("Unauthorized") {
-        return anyhow!(
-            "the servers are older than this command; upgrade them first, or set this machine up by hand (docs/start/systemd.md)"
-        );
-    }
     match error {
         ApiError::Unreachable { .. } | ApiError::Timeout { .. } => anyhow!(
             "{error}\nCheck that the address and the secret are of the same cluster, that `bosun servers` works on that machine, and that its \

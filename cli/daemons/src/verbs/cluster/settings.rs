@@ -119,7 +119,7 @@ pub(super) fn as_member(text: &str, authority: AuthorityDigest) -> String {
     with_variable(text, MEMBER_OF, &authority)
 }
 
-/// The cluster of a first server that 0.5.0 has set up, which wrote no [`MEMBER_OF`]. Its agent's invitation names the cluster.
+/// The cluster of a first server whose stored settings lack [`MEMBER_OF`]. Its agent's invitation names the cluster.
 pub(super) fn unrecorded_cluster(stored: &DataDirectories) -> Option<AuthorityDigest> {
     let server = &stored.server;
     let is_by_hand = ["--servers", "--keys", "--restore"]

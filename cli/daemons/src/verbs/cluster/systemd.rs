@@ -11,7 +11,6 @@ use tokio::time::timeout;
 
 pub(super) const SERVER_UNIT: &str = "bosun-server";
 pub(super) const AGENT_UNIT: &str = "bosun-agent";
-pub(super) const BACKUP_TIMER: &str = "bosun-backup.timer";
 /// The transient unit in which `init` waits for the other servers.
 pub(super) const INIT_UNIT: &str = "bosun-init";
 /// The units for a program that came without a package, where the tarball would put them.

@@ -24,7 +24,7 @@ impl<'a> Batch<'a> {
             assignment.pod,
             &claims,
             chosen.name(),
-            policy.as_ref(),
+            Some(&policy),
             &mut plan.writes,
         );
     }

@@ -197,7 +197,7 @@ impl<'a> Batch<'a> {
             &self.node_infos[node_index],
         );
         let on_node_loss = node_loss_policy::choose(self.snapshot, pod, volumes, chosen.node);
-        pod_plans::bind(self.snapshot, pod, chosen.name(), on_node_loss)
+        pod_plans::bind(self.snapshot, pod, chosen.name(), Some(on_node_loss))
     }
 
     /// The writes by which the pod's claims get their volumes on this node.

@@ -10,14 +10,13 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
+use bosun_proto::minimum_version::is_supported_release;
 pub use bosun_proto::network::TUNNEL_CONDITION;
 use bosun_proto::network::{
     POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
 };
 pub use bosun_proto::node_loss::OUTDATED_SUPERVISOR_ANNOTATION;
-use bosun_proto::node_loss::{
-    CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION,
-};
+use bosun_proto::node_loss::{CANNOT_PAUSE, DECLARED_OFF, OUT_OF_SERVICE, SIGNED_OFF, WATCHDOG_ANNOTATION};
 use bosun_proto::pod_runtime::{
     BUILTIN_RUNTIME, CANNOT_RUN_IMAGES, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, KEPT_MIXED_RUNTIME,
     MIXED_RUNTIME, NodeRuntime, TRIAL_NODE,
@@ -303,19 +302,14 @@ pub fn runs_processes(node: &Node) -> bool {
     info.is_none_or(|info| info.container_runtime_version.starts_with("process://"))
 }
 
-/// Whether the node's agent follows `status.onNodeLoss` of pods. Agents of older versions do not.
-pub fn follows_node_loss_policies(node: &Node) -> bool {
-    declares(node, NODE_LOSS_POLICIES)
-}
-
-/// Whether the node's agent makes clones, and finds the claims of `ephemeral` volumes. Agents of older versions do not.
-pub(crate) fn has_clones_and_ephemeral_volumes(node: &Node) -> bool {
-    declares(node, bosun_proto::volumes::CLONES_AND_EPHEMERAL_VOLUMES)
-}
-
-/// Whether the node's agent answers orders to release volumes. Agents of older versions do not.
-pub fn releases_volumes(node: &Node) -> bool {
-    declares(node, bosun_proto::volumes::RELEASES_VOLUMES)
+/// The release of the node's last agent, if it is before the minimum. A Node that no agent has described has none.
+pub fn unsupported_release(node: &Node) -> Option<&str> {
+    let (_, release) = status(node)
+        .node_info
+        .as_ref()?
+        .kubelet_version
+        .split_once("bosun.")?;
+    (!is_supported_release(release)).then_some(release)
 }
 
 /// Within how many seconds after the end of its lease the node has released its volumes or is reset; `None` without a watchdog.
@@ -326,7 +320,7 @@ pub fn watchdog_seconds(node: &Node) -> Option<i32> {
         .get(WATCHDOG_ANNOTATION)?
         .parse()
         .ok()?;
-    (seconds > 0 && releases_volumes(node)).then_some(seconds)
+    (seconds > 0).then_some(seconds)
 }
 
 /// Whether the node is known to be able to pause a pod with this spec. Host processes need a PID namespace of their own for that.
@@ -359,11 +353,6 @@ pub fn isolates_pods(node: &Node) -> bool {
 /// Whether the node enforces NetworkPolicies: it is in the network of pods, and its pods have addresses of their own.
 pub fn enforces_network_policies(node: &Node) -> bool {
     (declares(node, POD_ADDRESSES) || declares(node, IMAGE_ADDRESSES)) && routed_pod_cidr(node).is_some()
-}
-
-/// Whether the node's agent runs ephemeral containers.
-pub fn runs_ephemeral_containers(node: &Node) -> bool {
-    declares(node, bosun_proto::RUNS_EPHEMERAL_CONTAINERS)
 }
 
 fn declares(node: &Node, feature: &str) -> bool {

@@ -12,13 +12,10 @@ pub fn is_set(node: &Node) -> bool {
     node::condition(node, CONDITION).is_some()
 }
 
-/// Gives the condition to a node of a restored state. The nodes of older agents need none: all their fenced pods end with the lease.
+/// Gives the condition to a node of a restored state.
 ///
 /// An earlier `bosun declare-off` no longer counts, because the machine may have come back after the backup.
 pub fn set(node: &mut Node) {
-    if !node::follows_node_loss_policies(node) {
-        return;
-    }
     node::taints::forget_declared_off(node);
     if is_set(node) {
         return;

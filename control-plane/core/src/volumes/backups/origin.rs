@@ -22,7 +22,7 @@ const OTHER_ANNOTATIONS: [&str; 5] = [
 /// The labels may take so many bytes, and so may the annotations. All tags are one argument of restic, which Linux limits to 128 KiB.
 const METADATA_BYTES_MAX: usize = 16 << 10;
 
-/// Snapshots of 0.5.0 have none of it.
+/// A stored snapshot may have none of it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Origin {
     /// The id of the cluster's [line](crate::volumes::lines).
@@ -65,7 +65,7 @@ pub fn line_tag(line: &str) -> String {
     format!("{LINE}{line}")
 }
 
-/// The tags from which 0.5.0 creates a claim again, separated by a comma.
+/// The tags with the size and the access modes of a claim, separated by a comma.
 pub fn size_tags(claim: &PersistentVolumeClaim) -> String {
     let size = persistent_volume_claim::requested(claim)
         .cloned()

@@ -98,7 +98,7 @@ fn why_waiting(snapshot: &Snapshot, pod: &Pod, volume: &PersistentVolume, access
         let needs_release = !takes_the_risk || holder.watchdog_seconds > 0;
         let is_releasing = using
             .get(name)
-            .is_none_or(|&writers| access == Access::NfsWriter && owes_flush(snapshot, holder, writers));
+            .is_none_or(|&writers| access == Access::NfsWriter && owes_flush(holder, writers));
         (needs_release && is_releasing).then(|| {
             format!(
                 "is being released by node {name}: if that does not end, check that the node reaches the storage, or restart its \

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use bosun_proto::core_v1::{Node, PersistentVolume};
+use bosun_proto::core_v1::PersistentVolume;
 
 use super::{Holder, of};
-use crate::kinds::{node, persistent_volume};
+use crate::kinds::persistent_volume;
 use crate::state::Snapshot;
 
 /// Whether a holder that has `writers` pods now may still have buffered writes of a pod that has ended.
-pub(super) fn owes_flush(snapshot: &Snapshot, holder: &Holder, writers: usize) -> bool {
-    (holder.order != 0 || holder.writers > writers) && gets_flush_orders(snapshot, holder)
+pub(super) fn owes_flush(holder: &Holder, writers: usize) -> bool {
+    holder.order != 0 || holder.writers > writers
 }
 
 /// Sets the count and the order of each holder that has writers. `using` has the number of pods on each node.
@@ -30,17 +30,11 @@ pub(super) fn order_flushes(
         };
         let recorded = stored.iter().find(|recorded| recorded.node == holder.node);
         holder.writers = writers;
-        holder.order = match recorded.filter(|recorded| owes_flush(snapshot, recorded, writers)) {
+        holder.order = match recorded.filter(|recorded| owes_flush(recorded, writers)) {
             // A standing order does not cover a writer that has ended after it.
             Some(recorded) if recorded.writers > writers => snapshot.version(),
             Some(recorded) => recorded.order,
             None => 0,
         };
     }
-}
-
-/// An agent of 0.4.0 would never answer.
-fn gets_flush_orders(snapshot: &Snapshot, holder: &Holder) -> bool {
-    let found = snapshot.find::<Node>("", &holder.node);
-    found.is_some_and(|found| node::releases_volumes(found))
 }

@@ -78,13 +78,8 @@ pub fn make_ready(snapshot: &Snapshot, node: &mut Node, now: Time) {
 
 /// The volumes that the agent of a node has to release.
 pub fn orders(snapshot: &Snapshot, node: &str) -> Vec<ReleaseOrder> {
-    let answers = || {
-        snapshot
-            .find::<Node>("", node)
-            .is_some_and(|found| node::releases_volumes(found))
-    };
     held_by(snapshot, node)
-        .filter(|(_, holder)| holder.order != 0 && answers())
+        .filter(|(_, holder)| holder.order != 0)
         .map(|(volume, holder)| ReleaseOrder {
             volume: Some(volume.as_ref().clone()),
             number: holder.order,
@@ -107,7 +102,7 @@ pub fn follow_pods(snapshot: &Snapshot, volume: &Arc<PersistentVolume>) -> Optio
             return true;
         }
         let node = snapshot.find::<Node>("", &holder.node);
-        node.is_some_and(|node| proofs::needs_answer(node))
+        node.is_some_and(|node| !has_signed_off_released(node))
     });
     for wanted in usage::wanted_holders(snapshot, volume) {
         add(&mut holders, wanted);

@@ -38,16 +38,9 @@ pub fn after_reboot<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<
     })
 }
 
-/// Whether the node's last agent has signed off with nothing left to release. An agent of 0.4.0 cannot say more than that it has signed off.
+/// Whether the node's last agent has signed off with nothing left to release.
 pub fn has_signed_off_released(node: &Node) -> bool {
-    node::is_signed_off(node)
-        && (node::condition(node, VOLUMES_RELEASED).is_some() || !node::releases_volumes(node))
-}
-
-/// Whether an idle holder on this node stays until a proof comes.
-pub(super) fn needs_answer(node: &Node) -> bool {
-    let will_never_answer = node::is_ready(node) && !node::releases_volumes(node);
-    !will_never_answer && !has_signed_off_released(node)
+    node::is_signed_off(node) && node::condition(node, VOLUMES_RELEASED).is_some()
 }
 
 /// The write that records that a node can no longer write to a volume. `None` if that is recorded, if the holder is not idle, or if a

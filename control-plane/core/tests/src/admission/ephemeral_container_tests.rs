@@ -1,9 +1,9 @@
 //! Which ephemeral containers a pod can get.
 
-use bosun_core::admission::{update, update_ephemeral_containers, update_status};
+use bosun_core::admission::{update, update_ephemeral_containers};
 use bosun_core::kinds::pod;
-use bosun_proto::core_v1::{Node, Pod};
-use bosun_proto::{Object, RUNS_EPHEMERAL_CONTAINERS};
+use bosun_proto::Object;
+use bosun_proto::core_v1::Pod;
 
 use super::pod_security_tests::label;
 use crate::{Fixture, objects_from_yaml};
@@ -64,19 +64,4 @@ fn ephemeral_containers_are_only_added_and_pass_pod_security() {
         .labels
         .insert("a".into(), "b".into());
     update(&fixture.snapshot(), stored.into(), fixture.now()).expect("other fields can still change");
-}
-
-#[test]
-fn an_ephemeral_container_that_an_old_agent_would_ignore_is_refused() {
-    let mut fixture = Fixture::with_node();
-    fixture.apply(POD);
-    assert!(add(&mut fixture, FIRST).is_err_and(|refusal| refusal.contains("node \"n1\" is too old")));
-    let mut node = fixture.get::<Node>("n1");
-    node.status
-        .get_or_insert_default()
-        .declared_features
-        .push(RUNS_EPHEMERAL_CONTAINERS.into());
-    let admitted = update_status(&fixture.snapshot(), node.into(), fixture.now()).expect("a valid status");
-    fixture.execute(admitted.writes).expect("nothing came in between");
-    assert_eq!(add(&mut fixture, FIRST), Ok(()));
 }

@@ -141,3 +141,28 @@ fn labels_and_taints_of_users_stay_when_the_agent_joins_again() {
         assert_eq!(node::spec(&node).taints, std::slice::from_ref(&taint));
     }
 }
+
+#[test]
+fn an_agent_before_the_minimum_release_is_told_to_upgrade() {
+    use bosun_proto::minimum_version::RELEASE_MIN;
+
+    let mut fixture = Fixture::with_node();
+    let mut join_as = |release: &str| {
+        let mut reported = fixture.get::<Node>("n1");
+        let info = reported
+            .status
+            .get_or_insert_default()
+            .node_info
+            .get_or_insert_default();
+        info.kubelet_version = format!("v1.37.0-bosun.{release}");
+        let snapshot = fixture.snapshot();
+        let joined = fixture.stamp(|stamp| join_with_new_key(&snapshot, &reported, stamp));
+        joined.map(drop).map_err(|refusal| refusal.to_string())
+    };
+    let refusal = join_as("0.0.1").unwrap_err();
+    assert!(
+        refusal.contains(&format!("upgrade that machine to {RELEASE_MIN}")),
+        "{refusal}"
+    );
+    assert_eq!(join_as(RELEASE_MIN), Ok(()));
+}

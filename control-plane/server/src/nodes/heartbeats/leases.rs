@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use bosun_core::kinds::node::unsupported_release;
 use bosun_core::state::Snapshot;
 use bosun_host::Clock;
 use bosun_proto::core_v1::Node;
@@ -88,8 +89,11 @@ impl Leases {
         let (snapshot, now) = (self.raft.snapshot(), self.clock.instant());
         let timeouts = timeouts_in_force(&self.settings, &snapshot);
         // An agent has to join to create its Node again.
+        // An agent before the minimum release has to join again, and is refused then.
         let may_take_over = |node: &str, origin: &SessionOrigin| {
-            origin.boot_id.len() <= BOOT_ID_BYTES_MAX && snapshot.find::<Node>("", node).is_some()
+            let stored = snapshot.find::<Node>("", node);
+            origin.boot_id.len() <= BOOT_ID_BYTES_MAX
+                && stored.is_some_and(|stored| unsupported_release(stored).is_none())
         };
         let mut refused = Vec::new();
         for (place, relayed) in (0..).zip(bundle.heartbeats) {
@@ -100,7 +104,7 @@ impl Leases {
             let is_recorded = self.is_from_its_agent(&snapshot, &relayed.caller, &heartbeat.request)
                 && self
                     .sessions
-                    .record_heartbeat(heartbeat, (term, timeouts.lease), now, may_take_over);
+                    .record_heartbeat(heartbeat, term, now, may_take_over);
             if !is_recorded {
                 refused.push(place);
             }

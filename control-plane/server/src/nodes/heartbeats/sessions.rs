@@ -157,33 +157,30 @@ impl Sessions {
         self.lock().is_vacant(node)
     }
 
-    /// Records a heartbeat that the leader of `term` is about to answer with this lease. False if its session is over.
+    /// Records a heartbeat that the leader of `term` is about to answer. False if its session is over.
     ///
     /// Takes over a session of an earlier leader if its origin is known, the node has no other session, and `may_take_over` agrees.
     pub(super) fn record_heartbeat(
         &self,
         heartbeat: ReceivedHeartbeat,
-        (term, lease): (u64, Duration),
+        term: u64,
         now: Instant,
         may_take_over: impl FnOnce(&str, &SessionOrigin) -> bool,
     ) -> bool {
         let ReceivedHeartbeat { request, stream } = heartbeat;
         let ((server, origin), node) = (stream.unzip(), request.node_name);
-        // Older agents keep the lease of their join, so they have to join again for a shorter one.
-        let is_covered =
-            |origin: &SessionOrigin| request.follows_lease || origin.lease_ms <= milliseconds(lease);
         let mut table = self.lock();
         if let Some(origin) = origin.or(request.origin)
             && origin.term < term
-            && is_covered(&origin)
             && table.is_vacant(&node)
             && may_take_over(&node, &origin)
         {
             table.insert(&node, &request.session_id, SessionOrigin { term, ..origin }, now);
         }
-        let session = table.by_node.get_mut(&node).filter(|session| {
-            session.id == request.session_id && session.origin.term == term && is_covered(&session.origin)
-        });
+        let session = table
+            .by_node
+            .get_mut(&node)
+            .filter(|session| session.id == request.session_id && session.origin.term == term);
         let Some(session) = session else {
             return false;
         };

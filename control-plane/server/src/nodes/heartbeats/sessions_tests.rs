@@ -26,7 +26,7 @@ fn heartbeat(node: &str, session_id: &str) -> ReceivedHeartbeat {
 }
 
 fn is_recorded(sessions: &Sessions, node: &str, session_id: &str, term: u64, now: Instant) -> bool {
-    sessions.record_heartbeat(heartbeat(node, session_id), (term, LEASE), now, |_, _| true)
+    sessions.record_heartbeat(heartbeat(node, session_id), term, now, |_, _| true)
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn a_leader_takes_over_a_session_of_an_earlier_one_if_the_node_has_no_othe
             stream: Some((2, origin(term, "a"))),
             ..heartbeat(node, "old")
         };
-        sessions.record_heartbeat(with_stream, (TERM, LEASE), now, |node, _| node != "deleted")
+        sessions.record_heartbeat(with_stream, TERM, now, |node, _| node != "deleted")
     };
     assert!(sessions.begin("joined", "new", origin(TERM, "b"), now));
     assert!(sessions.give_up("lost", Duration::ZERO, now));
@@ -72,20 +72,6 @@ async fn a_leader_takes_over_a_session_of_an_earlier_one_if_the_node_has_no_othe
     assert_eq!(sessions.stream_of("n"), Some(("old".to_owned(), 2)));
     assert!(sessions.has_heard_another("n", "b", now - Duration::from_secs(1)));
     assert!(is_taken("n", 4));
-}
-
-#[tokio::test]
-async fn a_shorter_lease_ends_only_the_sessions_of_older_agents() {
-    let (sessions, now) = (Sessions::default(), Instant::now());
-    assert!(sessions.begin("n", "s", origin(1, "a"), now));
-    let is_recorded = |lease| sessions.record_heartbeat(heartbeat("n", "s"), (1, lease), now, |_, _| true);
-    assert_eq!(
-        [LEASE, LEASE * 2, LEASE / 2].map(is_recorded),
-        [true, true, false]
-    );
-    let mut newer = heartbeat("n", "s");
-    newer.request.follows_lease = true;
-    assert!(sessions.record_heartbeat(newer, (1, LEASE / 2), now, |_, _| true));
 }
 
 #[tokio::test]

@@ -243,7 +243,7 @@ impl<R: Runtime> LastLinesUploader<R> {
         let kept = client.keep(KeepTailsRequest { tails, local: false });
         match self.traffic.timeout(ANSWER_MAX, kept).await {
             Ok(Ok(answer)) => Ok(answer.into_inner().wanted),
-            // An older server.
+            // A retry cannot help, and the removal of the pod waits for this upload.
             Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(Vec::new()),
             Ok(Err(status)) => Err(status),
             Err(_) => {

@@ -3,7 +3,7 @@
 mod container_state;
 mod start_request;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use bosun_host::WallTime;
@@ -92,12 +92,6 @@ pub(super) fn decode_size(size: wire::WindowSize) -> TerminalSize {
         columns: fit(size.columns),
         rows: fit(size.rows),
     }
-}
-
-/// Whether all words are valid UTF-8, as older supervisors need them.
-pub(super) fn are_utf8<T: AsRef<[u8]>>(words: impl IntoIterator<Item = T>) -> bool {
-    let mut words = words.into_iter();
-    words.all(|word| OsStr::from_bytes(word.as_ref()).to_str().is_some())
 }
 
 fn encode_bytes(word: &OsString) -> Bytes {

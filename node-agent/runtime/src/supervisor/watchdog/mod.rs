@@ -18,9 +18,9 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::feeder::{Feeder, Machine};
+use super::connect;
 use super::message_stream::MessageStream;
 use super::shared::Shared;
-use super::{WATCHDOG, connect};
 use crate::backend::Backend;
 use crate::error::RuntimeError;
 use crate::linux::nfs_mount::flush_export;
@@ -102,16 +102,12 @@ impl<R: Backend> Watchdog<R> {
     }
 }
 
-/// The agent's side: passes `--watchdog` on to a supervisor with these abilities. Returns [`crate::Runtime::watchdog_time`].
-pub(super) async fn configure(shared: &Shared, abilities: u32) -> Result<Option<Duration>, RuntimeError> {
+/// The agent's side: passes `--watchdog` on to the supervisor. Returns [`crate::Runtime::watchdog_time`].
+pub(super) async fn configure(shared: &Shared) -> Result<Option<Duration>, RuntimeError> {
     let device = shared.watchdog_device.get();
-    let answer = if abilities < WATCHDOG {
-        Err("the supervisor is older than the agent; replace it as `bosun status` says".to_owned())
-    } else {
-        match ask(shared, device.cloned()).await {
-            Ok(state) => state.problem.map_or(Ok(state.reset_seconds), Err),
-            Err(error) => Err(format!("the supervisor does not answer: {error}")),
-        }
+    let answer = match ask(shared, device.cloned()).await {
+        Ok(state) => state.problem.map_or(Ok(state.reset_seconds), Err),
+        Err(error) => Err(format!("the supervisor does not answer: {error}")),
     };
     match (device, answer) {
         (None, _) => Ok(None),

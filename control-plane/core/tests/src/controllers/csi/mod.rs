@@ -11,9 +11,8 @@ use bosun_core::plan::Note;
 use bosun_core::volumes::holders;
 use bosun_proto::core_v1::{PersistentVolumeClaim, Pod};
 use bosun_proto::node::{RegisteredCsiDriver, ReleasedVolume};
-use bosun_proto::node_loss::NODE_LOSS_POLICIES;
 use bosun_proto::storage_v1::VolumeAttachment;
-use bosun_proto::volumes::{CLONES_AND_EPHEMERAL_VOLUMES, CSI_VOLUMES, RELEASES_VOLUMES};
+use bosun_proto::volumes::CSI_VOLUMES;
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::{Value, json};
 
@@ -27,13 +26,7 @@ fn cluster() -> Fixture {
     let mut fixture = Fixture::new(1);
     for node in NODES {
         fixture.add_node(node, &[("cpu", "8"), ("memory", "8Gi"), ("pods", "100")]);
-        let features = [
-            NODE_LOSS_POLICIES,
-            CSI_VOLUMES,
-            RELEASES_VOLUMES,
-            CLONES_AND_EPHEMERAL_VOLUMES,
-        ];
-        let status = json!({"declaredFeatures": features});
+        let status = json!({"declaredFeatures": [CSI_VOLUMES]});
         set_status(&mut fixture, &Key::new(Kind::Node, "", node), &status);
         register(&mut fixture, node, &[driver("zone", node)]);
     }

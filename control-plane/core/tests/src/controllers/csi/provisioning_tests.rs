@@ -124,13 +124,13 @@ fn a_volume_from_hand_still_serves_a_claim_whose_provisioner_never_comes() {
 }
 
 #[test]
-fn pods_wait_for_a_node_with_the_driver_and_a_new_agent() {
+fn pods_wait_for_a_node_with_the_driver_and_an_agent_that_calls_it() {
     let mut fixture = cluster();
     register(&mut fixture, "n1", &[]);
     set_status(
         &mut fixture,
         &Key::new(Kind::Node, "", "n2"),
-        &json!({"declaredFeatures": [NODE_LOSS_POLICIES]}),
+        &json!({"declaredFeatures": ["other"]}),
     );
     for (name, more) in [("free", ""), ("named", "nodeName: n1")] {
         add_claim(&mut fixture, name, "late", "ReadWriteOnce");

@@ -4,7 +4,7 @@ use bosun_core::volumes::holders;
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::node::ReleasedVolume;
 use bosun_proto::node_loss::WATCHDOG_ANNOTATION;
-use bosun_proto::volumes::{CSI_VOLUMES, RELEASES_VOLUMES, VOLUMES_RELEASED};
+use bosun_proto::volumes::{CSI_VOLUMES, VOLUMES_RELEASED};
 
 use super::*;
 
@@ -13,14 +13,14 @@ mod leave;
 
 const STOPS: &str = "bosun.dev/on-node-loss: stop";
 
-/// Two nodes whose agents release volumes.
+/// Two nodes whose agents call CSI drivers.
 fn two_nodes() -> Fixture {
     let mut fixture = cluster();
     fixture.add_node("n2", &[("cpu", "8"), ("memory", "8Gi"), ("pods", "20")]);
     for name in ["n1", "n2"] {
         let mut node = on_machine(fixture.get(name), "directory", "boot");
         let features = &mut node.status.get_or_insert_default().declared_features;
-        features.extend([RELEASES_VOLUMES.to_owned(), CSI_VOLUMES.to_owned()]);
+        features.push(CSI_VOLUMES.to_owned());
         join_as(&mut fixture, &node).unwrap();
     }
     fixture
@@ -300,18 +300,6 @@ fn a_pod_that_takes_the_risk_does_not_cancel_the_flush_for_others() {
 }
 
 #[test]
-fn no_pod_waits_for_a_flush_by_an_agent_that_answers_no_order() {
-    let mut fixture = two_writers();
-    change_node(&mut fixture, |node| {
-        let features = &mut node.status.get_or_insert_default().declared_features;
-        features.retain(|feature| feature != RELEASES_VOLUMES);
-    });
-    fixture.finish("first", 0);
-    start(&mut fixture, "next", "n2", "");
-    assert_eq!(record(&fixture), ["n1", "n2"]);
-}
-
-#[test]
 fn an_unreadable_record_stops_new_writers_until_an_operator_gives_it_up() {
     const RECORD: &str = "bosun.dev/holders";
     let annotate = |fixture: &mut Fixture, text: &str| {
@@ -525,7 +513,7 @@ fn no_writer_starts_while_a_restored_state_may_lack_holders() {
 }
 
 #[test]
-fn a_pod_from_before_the_upgrade_gets_a_holder_that_ends_when_its_old_agent_is_back() {
+fn a_stored_pod_without_a_holder_gets_one_that_only_an_answer_ends() {
     let (mut fixture, _) = running(&writer("first", "n1", STOPS));
     let stored = fixture.get::<PersistentVolume>("export");
     let mut without_record = stored.clone();
@@ -535,9 +523,10 @@ fn a_pod_from_before_the_upgrade_gets_a_holder_that_ends_when_its_old_agent_is_b
     fixture.settle();
     stay_lost(&mut fixture, 1_000_000);
     assert_eq!(record(&fixture), ["n1 idle"]);
-    assert_eq!(holders::orders(&fixture.snapshot(), "n1"), []);
     fixture.set_node_health("n1", NodeHealth::Reachable);
     fixture.settle();
+    let number = order(&fixture);
+    answer(&mut fixture, "n1", number);
     assert!(record(&fixture).is_empty());
 }
 
@@ -575,12 +564,6 @@ fn apply_names_the_ways_to_fail_over_or_the_risk() {
         ("", Some("26"), None),
     ] {
         let (mut fixture, name) = running(&writer("first", "n1", annotations));
-        change_node(&mut fixture, |node| {
-            node.status
-                .get_or_insert_default()
-                .declared_features
-                .push(RELEASES_VOLUMES.into());
-        });
         set_watchdog(&mut fixture, watchdog);
         let warnings = admission::warnings(&fixture.snapshot(), &fixture.get::<Pod>(&name).into()).concat();
         assert_eq!(warnings.contains("--watchdog"), expected.is_some(), "{warnings}");

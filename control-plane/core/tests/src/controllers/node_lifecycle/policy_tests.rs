@@ -243,19 +243,9 @@ fn on_a_node_that_cannot_pause_a_bare_pod_waits_and_a_job_is_warned_of() {
         &PodVolumes::default(),
         &fixture.get("n1"),
     );
-    assert_eq!(choice.unwrap().action, "wait");
+    assert_eq!(choice.action, "wait");
     let warnings = admission::warnings(&snapshot, &fixture.get::<bosun_proto::batch_v1::Job>("j").into());
     assert!(warnings.concat().contains("a pod on node n1"), "{warnings:?}");
-}
-
-#[test]
-fn nothing_is_recorded_that_an_older_agent_would_ignore() {
-    let (fixture, _) = running(&bare(&template("", &[], "")));
-    let (pod, mut node) = (fixture.get::<Pod>("p"), fixture.get::<Node>("n1"));
-    let choice = |snapshot: &Snapshot, node: &Node| choose(snapshot, &pod, &PodVolumes::default(), node);
-    assert!(choice(&fixture.snapshot(), &node).is_some());
-    node.status.get_or_insert_default().declared_features.clear();
-    assert_eq!(choice(&fixture.snapshot(), &node), None);
 }
 
 #[test]

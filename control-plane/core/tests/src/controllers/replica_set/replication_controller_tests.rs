@@ -90,14 +90,6 @@ fn a_budget_counts_its_replicas() {
 #[test]
 fn its_pods_run_on_when_their_node_is_cut_off() {
     let mut fixture = Fixture::with_node();
-    let features = json!({"status": {"declaredFeatures": [bosun_proto::node_loss::NODE_LOSS_POLICIES]}});
-    fixture
-        .try_patch(
-            &Key::new(Kind::Node, "", "n1"),
-            &features,
-            admission::update_status,
-        )
-        .unwrap();
     fixture.apply(WEB);
     fixture.settle();
     let pod = &fixture.pods()[0];

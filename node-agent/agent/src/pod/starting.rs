@@ -138,7 +138,7 @@ fn lacks_handler(record: &mut PodRecord, index: usize, advance: &mut Advance) ->
 /// while its check waits for such a server, but not while its start does.
 ///
 /// Only CSI volumes have their `subPath` checked, which lets the container wait, as in Kubernetes. With other volumes a bad `subPath`
-/// fails the start, because Jobs that were written for 0.4.0 rely on that to end.
+/// fails the start, so that a Job ends instead of waiting for ever.
 fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec, node: &NodeFacts) -> Vec<Mount> {
     if container.progress.paths_checked {
         return Vec::new();

@@ -242,6 +242,8 @@ const servers = [{name: 'a', voter: true, answeredMsAgo: null}];
 const troubles = (outage) => attention({...all, jobs: [], servers: {servers, hasLeader: false, outage}});
 assert.match(troubles('1 of 3 servers answer')[0].text, /nothing new: 1 of 3 servers answer/);
 assert.deepEqual(troubles(''), []);
+const differing = [{...servers[0], problem: {reason: 'StateDiffers', text: 'differs'}}];
+assert.equal(attention({...all, jobs: [], servers: {servers: differing, hasLeader: true}})[0].text, 'differs');
 
 // Output is text: colours become classes, and nothing else of a terminal stays.
 const read = (line) => readLine(line, '').pieces.map(({text, style}) => `${style}:${text}`).join('|');

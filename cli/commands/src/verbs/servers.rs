@@ -6,11 +6,8 @@ use crate::output::terminal::print_line;
 use crate::verbs::recovery;
 use anyhow::Result;
 use bosun_client::{Client, ServerEntry, Servers};
+use bosun_core::problems::servers::{self, ServerFacts, ServerProblem};
 use clap::{Args as ClapArgs, Subcommand};
-use std::time::Duration;
-
-/// How long a server may be silent before people are warned. The leader writes into its log after this time.
-pub(super) const SILENT_MAX: Duration = Duration::from_secs(5);
 
 /// The arguments of `servers`.
 #[derive(Debug, ClapArgs)]
@@ -100,16 +97,14 @@ async fn show(context: &CommandContext, client: &Client) -> Result<()> {
 
 /// What is wrong with the data of a server, if anything is.
 fn data_warning(server: &ServerEntry) -> Option<String> {
-    let name = &server.name;
-    if server.differs {
-        return Some(format!(
-            "the state of server {name} differs from that of the others, and it may have the only copy of acknowledged changes. Keep its \
-             data directory, and see \"Servers differ\" in docs/operate/operations.md"
-        ));
-    }
-    server.has_damaged_log.then(|| {
-        format!("server {name} has lost a part of its log. It joins again by itself as soon as the others have a leader")
-    })
+    let facts = ServerFacts {
+        differs: server.differs,
+        has_damaged_log: server.has_damaged_log,
+        ..ServerFacts::default()
+    };
+    // One warning counts all silent servers.
+    let problem = facts.problem().filter(|found| *found != ServerProblem::Silent)?;
+    Some(format!("server {} {}", server.name, problem.predicate()))
 }
 
 /// How many servers answer and how many are needed, if some do not answer.
@@ -136,7 +131,7 @@ fn warning(servers: &Servers) -> Option<String> {
 
 /// Whether the leader has not heard from the server lately. True for all servers of a list that is not the leader's.
 pub fn is_silent(server: &ServerEntry) -> bool {
-    server.heard.is_none_or(|ago| ago >= SILENT_MAX)
+    servers::is_silent(server.heard)
 }
 
 fn table(servers: &Servers) -> Table {
@@ -184,6 +179,7 @@ fn row(server: &ServerEntry, from_leader: bool) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     fn server(name: &str, server_id: u64) -> ServerEntry {
         ServerEntry {

@@ -1,6 +1,5 @@
 //! Owns `bosun status`: whether everything is all right, on one screen. It asks for the same reports as the web page's overview.
 
-use super::servers::SILENT_MAX;
 use super::what_if;
 use crate::command_context::CommandContext;
 use crate::failure::AlreadyReported;
@@ -12,6 +11,7 @@ use bosun_client::{Client, Query};
 use bosun_core::daily_backups::DailyBackups;
 use bosun_core::kinds::node;
 use bosun_core::maintenance_window::MaintenanceWindow;
+use bosun_core::problems::servers::{ServerFacts, ServerProblem, ServerReport};
 use bosun_core::problems::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
 use bosun_proto::api::NodeLossRequest;
 use bosun_proto::core_v1::Node;
@@ -44,7 +44,7 @@ struct Status {
     /// How many things need attention. `problems` may have fewer.
     needing_attention: usize,
     problems: Vec<Problem>,
-    servers: Vec<Server>,
+    servers: Vec<ServerFacts>,
     /// `None` without a leader, and for a person who may not list nodes.
     nodes: Option<Nodes>,
     daily_backups: Option<DailyBackups>,
@@ -52,25 +52,6 @@ struct Status {
     is_rehearsal: bool,
     /// Advice, which does not count as a problem. `None` if no server has computed it.
     node_loss: Option<NodeLossReport>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ServerReport {
-    servers: Vec<Server>,
-    has_leader: bool,
-    outage: String,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Server {
-    name: String,
-    address: String,
-    leader: bool,
-    voter: bool,
-    answered_ms_ago: Option<u64>,
-    version: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -138,7 +119,7 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
             listed => nodes = Some(Nodes::count(&listed?, &report.items)),
         }
     }
-    let mut problems = servers.problems();
+    let mut problems = server_problems(&servers);
     let needing_attention = problems.len() + report.needing_attention;
     problems.extend(report.items.into_iter().filter(|problem| problem.needs_attention));
     Ok(Status {
@@ -165,39 +146,35 @@ pub(super) async fn maintenance_windows(client: &Client, namespace: &str) -> Res
     Ok(problem_report(client, namespace).await?.maintenance_windows)
 }
 
-impl ServerReport {
-    fn problems(&self) -> Vec<Problem> {
-        let problem = |kind: &str, name: &str, reason: &str, message: String| Problem {
-            kind: kind.to_owned(),
-            name: name.to_owned(),
-            reason: reason.to_owned(),
-            message,
-            ..Problem::default()
+fn server_problems(report: &ServerReport) -> Vec<Problem> {
+    let problem = |kind: &str, name: &str, reason: &str, message: String| Problem {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        reason: reason.to_owned(),
+        message,
+        ..Problem::default()
+    };
+    if !report.has_leader {
+        let why = if report.outage.is_empty() {
+            "the servers elect one just now"
+        } else {
+            &report.outage
         };
-        if !self.has_leader {
-            let why = if self.outage.is_empty() {
-                "the servers elect one just now"
-            } else {
-                &self.outage
-            };
-            return vec![problem("Cluster", "", "NoLeader", why.to_owned())];
-        }
-        let silent = self.servers.iter().filter(|server| server.is_silent());
-        let of_server = |server: &Server| {
-            let message = format!("it does not answer at {}; see `bosun servers`", server.address);
-            problem("Server", &server.name, "Silent", message)
+        return vec![problem("Cluster", "", "NoLeader", why.to_owned())];
+    }
+    let of_server = |server: &ServerFacts| {
+        let found = server.problem()?;
+        let message = match found {
+            ServerProblem::Silent => format!(
+                "it {} at {}; see `bosun servers`",
+                found.predicate(),
+                server.address
+            ),
+            ServerProblem::StateDiffers | ServerProblem::DamagedLog => format!("it {}", found.predicate()),
         };
-        silent.map(of_server).collect()
-    }
-}
-
-impl Server {
-    fn is_silent(&self) -> bool {
-        !self.leader
-            && self
-                .answered_ms_ago
-                .is_none_or(|ago| u128::from(ago) >= SILENT_MAX.as_millis())
-    }
+        Some(problem("Server", &server.name, found.reason(), message))
+    };
+    report.servers.iter().filter_map(of_server).collect()
 }
 
 impl Nodes {
@@ -310,7 +287,7 @@ impl Status {
     }
 
     fn describe_servers(&self) -> String {
-        let describe = |server: &Server| {
+        let describe = |server: &ServerFacts| {
             let role = match (server.leader, server.voter) {
                 (true, _) => ", leads",
                 (false, true) => "",

@@ -9,6 +9,7 @@ mod long_runs;
 mod machines;
 pub mod replicas;
 mod report;
+pub mod servers;
 mod workloads;
 
 use std::sync::Arc;

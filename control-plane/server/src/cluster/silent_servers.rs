@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bosun_core::problems::servers::SILENT_MAX;
 use bosun_raft::{Members, ServerId};
-
-/// How long a server may be silent. A restart and a busy machine are no news.
-const SILENT_MAX: Duration = Duration::from_secs(5);
 
 /// The servers that do not answer this leader.
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bosun_core::kinds::notification::status;
 use bosun_core::plan::PLAN_OBJECTS_MAX;
+use bosun_core::problems::servers::ServerProblem;
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::Resource;
 use bosun_proto::notifications_v1::Notification;
@@ -18,7 +19,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A server answers if it has done so within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
 /// The reason of the problem of a server whose state differs.
-pub(super) const DIFFERS: &str = "StateDiffers";
+pub(super) const DIFFERS: &str = ServerProblem::StateDiffers.reason();
 
 /// The writes that record which servers are lost or differ, in each Notification about the whole cluster.
 ///
@@ -41,14 +42,14 @@ pub fn record(
                 wanted
                     .problems
                     .retain(|known| !subject.has(known) || known.reason == DIFFERS);
-let message = "Its state is not that of the leader, and it may have the only copy of acknowledged changes";
-                problems::begin(&mut wanted, &subject, DIFFERS, message, now, now);
+                let message = format!("It {}", ServerProblem::StateDiffers.predicate());
+                problems::begin(&mut wanted, &subject, DIFFERS, &message, now, now);
             } else if *silence < ANSWERED_WITHIN {
                 problems::end(&mut wanted, &subject, now, now);
             } else if *silence >= SILENCE_MAX {
                 let since = now.plus_seconds(-i64::try_from(silence.as_secs()).unwrap_or(0));
-                let message = "The leader gets no answer from it";
-                problems::begin(&mut wanted, &subject, "", message, since, now);
+                let message = format!("It {}", ServerProblem::Silent.predicate());
+                problems::begin(&mut wanted, &subject, "", &message, since, now);
             }
         }
         // Servers that were removed from the cluster.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::Response;
+use bosun_core::problems::servers::{ServerFacts, ServerReport};
 use bosun_core::refusal::Refusal;
 use bosun_proto::api::cluster_client::ClusterClient;
 use bosun_proto::api::{DescribeRequest, ListServersRequest, ServerInfo};
@@ -11,7 +12,7 @@ use bosun_raft::server_channel;
 use futures::future::join_all;
 use http::request::Parts;
 use http::{Method, StatusCode, header};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::timeout;
 
 use super::query::Query;
@@ -94,14 +95,30 @@ impl Rest {
             } else {
                 None
             };
-            json!({
-                "name": server.name, "address": server.address, "voter": server.voter, "leader": server.leader,
-                "answeredMsAgo": server.heard_ms_ago, "answers": server.answers, "version": version,
-            })
+            ServerFacts {
+                name: server.name.clone(),
+                address: server.address.clone(),
+                leader: server.leader,
+                voter: server.voter,
+                answered_ms_ago: server.heard_ms_ago,
+                answers: server.answers,
+                version,
+                differs: server.differs,
+                has_damaged_log: server.has_damaged_log,
+            }
         };
-        let servers: Vec<Value> = join_all(listed.servers.iter().map(server)).await;
-        // The leader knows how long ago each server has answered. Without one, the text says which of them answer.
-        let document = json!({"servers": servers, "hasLeader": listed.from_leader, "outage": listed.outage});
+        let report = ServerReport {
+            servers: join_all(listed.servers.iter().map(server)).await,
+            has_leader: listed.from_leader,
+            outage: listed.outage.clone(),
+        };
+        // The page has no rules of its own.
+        let mut document = json!(report);
+        for (place, facts) in report.servers.iter().enumerate() {
+            let problem = facts.problem().filter(|_| report.has_leader);
+            document["servers"][place]["problem"] =
+                json!(problem.map(|found| json!({"reason": found.reason(), "text": found.predicate()})));
+        }
         Ok(json_response(StatusCode::OK, &document))
     }
 

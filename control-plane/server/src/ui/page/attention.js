@@ -46,24 +46,21 @@ function troubledServers(known) {
     const text = `can change nothing, and starts nothing new: ${known.outage}`;
     return [{level: 'bad', kind: '', object: {metadata: {name: 'The cluster'}}, text}];
   }
-  // Only a leader knows which servers answer. An election takes a moment, and needs nobody's attention.
-  if (!known?.hasLeader) return [];
-  return known.servers.filter(isSilent).map((server) => silentServer(server, known.servers));
+  // An election takes a moment, and needs nobody's attention. No server has a problem meanwhile.
+  return known?.servers.filter(({problem}) => problem).map((server) => troubledServer(server, known.servers)) ?? [];
 }
 
-/** Servers answer the leader several times a second. */
-export const isSilent = ({leader, answeredMsAgo}) => !leader && (answeredMsAgo === null || answeredMsAgo > 5000);
-
-function silentServer({name, address, answeredMsAgo}, servers) {
+function troubledServer({name, address, answeredMsAgo, problem}, servers) {
   const voters = servers.filter(({voter}) => voter);
-  const answering = voters.filter((server) => !isSilent(server)).length;
+  const answering = voters.filter((server) => !server.problem).length;
   const needed = Math.floor(voters.length / 2) + 1;
   const at = answeredMsAgo === null ? undefined : now() - answeredMsAgo;
   const more = answering > needed ?
     undefined :
     `${answering} of ${voters.length} answer, and ${needed} are needed. ${
       answering < needed ? 'Nothing can be changed now' : 'If another one fails, nothing can be changed'}`;
-  return {level: 'bad', kind: 'server', object: {metadata: {name}}, at, text: `does not answer at ${address}`, more};
+  const text = problem.reason === 'Silent' ? `${problem.text} at ${address}` : problem.text;
+  return {level: 'bad', kind: 'server', object: {metadata: {name}}, at, text, more};
 }
 
 /** How the CronJobs stand, in words. Each counts once, by the state in its row, so the numbers add up. */

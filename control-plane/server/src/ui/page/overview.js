@@ -2,7 +2,7 @@
 // cluster well?
 
 import {retryButton, runButton} from './actions.js';
-import {attention, isSilent, lastRuns} from './attention.js';
+import {attention, lastRuns} from './attention.js';
 import {deploymentsTable} from './deployments.js';
 import {h} from './dom.js';
 import {ago, count, time} from './format.js';
@@ -110,7 +110,7 @@ export function overview() {
 /** One line about everything that is as it should be, too. */
 function summary({cronJobs, jobs, nodes}, servers, backups) {
   const ready = nodes.filter((node) => nodeState(node).level !== 'bad').length;
-  const answering = servers?.servers.filter((server) => !isSilent(server)).length;
+  const answering = servers?.servers.filter((server) => !server.problem).length;
   return h('p', {class: 'summary'}, [
     cronJobs.length > 0 && lastRuns(cronJobs, jobs),
     nodes.length > 0 && `${ready} of ${count(nodes.length, 'node')} ready`,
@@ -151,11 +151,13 @@ function attentionEntry({level, kind, object, text, more, at, job, isRetried, ou
 
 const byName = (servers) => [...servers].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
 
+const STOPPED = {StateDiffers: 'differs', DamagedLog: 'damaged'};
+
 const server = (found, hasLeader) => {
   // Without a leader, it is known only after a while, and of those that vote.
-  const answers = hasLeader ? !isSilent(found) : found.answers;
+  const answers = hasLeader ? !found.problem : found.answers;
   const state = answers ? {level: 'good', word: found.leader ? 'leads' : 'answers'} :
-    answers === false   ? {level: 'bad', word: 'does not answer'} :
+    answers === false   ? {level: 'bad', word: STOPPED[found.problem?.reason] ?? 'does not answer'} :
                           {level: 'quiet', word: 'unknown'};
   return h('span', {key: found.name}, h('b', {}, found.name), ' ', sign(state));
 };

@@ -20,6 +20,8 @@ use crate::traces::TraceSettings;
 pub struct Config {
     /// The version that it tells clients, with the commit from which the program was built, if that is known.
     pub version: String,
+    /// The newest entry format that the server says it reads. A lower one keeps the cluster in that format, as the last release would.
+    pub entry_format: u32,
     /// The directory for its log and snapshots. Created if it does not exist.
     pub data_directory: PathBuf,
     /// The address for clients, agents and other servers. Port 0 chooses a free port.
@@ -72,6 +74,7 @@ impl Config {
     pub fn new(data_directory: impl Into<PathBuf>, listen: SocketAddr) -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            entry_format: bosun_core::state::ENTRY_FORMAT,
             data_directory: data_directory.into(),
             listen,
             name: None,

@@ -4,19 +4,22 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bosun_control_plane::{
     Config, Keys, OnFullDisk, RestartReason, RestartingServer, RestoreFrom, StorageLimits, WebhookClient,
 };
 use bosun_core::network::RangeSettings;
+use bosun_core::state::ENTRY_FORMAT;
 use bosun_host::{Disk, OpenMode, PeerIdentity};
 use bosun_host_testing::SimulatedDisk;
 use bosun_proto::api::InvitationProof;
+use bosun_proto::minimum_version::ENTRY_FORMAT_MIN;
 use bosun_proto::scalars::Amount;
 
 use crate::settings::{AGENT_DIRECTORY, PORT, TICK, node_times};
 use crate::workload::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT};
-use crate::world::{Care, DEVICE_RESOURCE, Machine, key_of};
+use crate::world::{Care, DEVICE_RESOURCE, Machine, elapsed, key_of};
 
 /// The keyring of the cluster, the same in each run. It has an invitation for nodes, which is valid for a day.
 const KEYRING: &[u8] = include_bytes!("keyring.json");
@@ -57,12 +60,15 @@ fn server_number(disk: &SimulatedDisk) -> u64 {
     number.map_or(0, |number| number.parse().expect("a server has a number"))
 }
 
-/// A server, for as long as its machine lets it.
+/// A server, for as long as its machine lets it. Until the time `upgrade_at`, it reads only the entry format of the last release.
 pub(crate) async fn serve(
     machine: Machine,
     servers: Vec<String>,
     webhooks: Option<Arc<dyn WebhookClient>>,
+    upgrade_at: Duration,
 ) -> turmoil::Result {
+    let until_upgrade = upgrade_at.saturating_sub(elapsed());
+    let is_old = !until_upgrade.is_zero();
     let (disk, key) = (machine.disk.clone(), key_of(&machine.name));
     // As the operator does before the server first starts there.
     provide(&disk, KEYS, KEYRING);
@@ -89,6 +95,7 @@ pub(crate) async fn serve(
             pods: None,
             services: "10.96.0.0/28".parse().ok(),
         },
+        entry_format: if is_old { ENTRY_FORMAT_MIN } else { ENTRY_FORMAT },
         keys: Keys::File(KEYS.into()),
         storage: storage(),
         nodes: node_times(),
@@ -100,7 +107,12 @@ pub(crate) async fn serve(
         ..Config::new("/data", listen)
     };
     let mut server = RestartingServer::new(config, machine.host(), OnFullDisk::Wait);
-    match serve_until_restart(&mut server).await {
+    let ended = tokio::select! {
+        biased;
+        ended = serve_until_restart(&mut server) => ended,
+        () = tokio::time::sleep(until_upgrade), if is_old => Ok(()),
+    };
+    match ended {
         Ok(()) => machine.call_for(Care::Restart),
         Err(reason) if reason.contains("was removed from the cluster") => {
             drop(server);

@@ -38,6 +38,8 @@ pub(crate) enum RarePath {
     /// A server has answered that a key has started its Job before.
     KnownKey,
     Restored,
+    /// The cluster has begun in the entry format of the last release, and has completed its migrations.
+    Upgrade,
     HangingWebhook,
     DeadWebhook,
     MovedExport,
@@ -103,6 +105,7 @@ impl RarePath {
             Self::RetriedRun,
             Self::KnownKey,
             Self::Restored,
+            Self::Upgrade,
             Self::HangingWebhook,
             Self::DeadWebhook,
             Self::MovedExport,

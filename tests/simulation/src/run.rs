@@ -208,11 +208,12 @@ fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static
     let shape = &evidence.shape;
     let mut sim = simulator(evidence.seed, shape.healed() + 2 * CONVERGENCE_MAX);
     let webhooks: Arc<dyn WebhookClient> = Arc::new(PlayedWebhooks::new(evidence, &world.trace));
-    for name in shape.server_names() {
+    for (place, name) in (0..).zip(shape.server_names()) {
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
+        let upgrade_at = shape.upgrade_time(evidence.seed, place);
         let webhooks = shape.has(Feature::Webhooks).then(|| Arc::clone(&webhooks));
         sim.host(name, move || {
-            programs::serve(machine.clone(), servers.clone(), webhooks.clone())
+            programs::serve(machine.clone(), servers.clone(), webhooks.clone(), upgrade_at)
         });
     }
     for (index, name) in shape.node_names().into_iter().enumerate() {

@@ -246,6 +246,16 @@ impl Shape {
         self.faults.iter().eq(&[FaultKind::SlowServers]) && self.servers == 3 && self.stay_dead.is_empty()
     }
 
+    /// When the server at this place begins to read the newest entry format. Zero if the cluster is not upgraded.
+    pub(crate) fn upgrade_time(&self, seed: u64, place: u32) -> Duration {
+        // A restored server would not begin in the old format.
+        if seed % 8 == 3 && !self.has(Feature::Restore) {
+            self.faults_end / 2 + self.faults_end / 16 * place
+        } else {
+            Duration::ZERO
+        }
+    }
+
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.features.contains(&feature)
     }

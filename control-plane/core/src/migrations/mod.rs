@@ -71,9 +71,12 @@ pub fn next(snapshot: &Snapshot, format: u32, now: Time) -> Option<Plan> {
     Some(plan)
 }
 
-/// Records in the settings' namespace of a new cluster that it needs no migration.
-pub fn skip_all(settings: &mut Object) {
-    *settings = with_number(settings, MIGRATIONS.len());
+/// Records in the settings' namespace of a new cluster that it needs no migration up to the entry format in which it begins.
+pub fn skip_up_to(format: u32, settings: &mut Object) {
+    let needless = MIGRATIONS
+        .iter()
+        .take_while(|migration| migration.format <= format);
+    *settings = with_number(settings, needless.count());
 }
 
 /// Only a new cluster lacks this namespace.

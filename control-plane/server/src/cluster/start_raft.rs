@@ -50,7 +50,8 @@ async fn start_raft(
 ) -> Result<MembershipLoop, ServerError> {
     let directory = &config.data_directory;
     let raft_directory = startup::raft_directory(directory);
-    let server = identity.as_member(address, data_keys.numbers());
+    let mut server = identity.as_member(address, data_keys.numbers());
+    server.entry_format = config.entry_format;
     check_log(host, directory, &identity).await?;
     let settings = RaftSettings {
         cluster_id: identity.cluster_id.clone(),

@@ -108,7 +108,11 @@ async fn bootstrap(replica: &Replica, host: &Host, invitations: &[Invitation]) {
     loop {
         let snapshot = replica.snapshot();
         let mut plan = Plan::default();
-        plan.writes.extend(namespace::bootstrap(&snapshot, replica.now()));
+        plan.writes.extend(namespace::bootstrap(
+            &snapshot,
+            replica.raft().entry_format(),
+            replica.now(),
+        ));
         plan.writes.extend(priority::bootstrap(&snapshot));
         plan.writes.extend(access::bootstrap(&snapshot, invitations));
         if plan.writes.is_empty() {
@@ -433,8 +437,11 @@ mod tests {
         let mut machine = Machine::default();
         let time = replica.now();
         let mut plan = Plan::default();
-        plan.writes
-            .extend(namespace::bootstrap(&machine.snapshot(), time));
+        plan.writes.extend(namespace::bootstrap(
+            &machine.snapshot(),
+            replica.raft().entry_format(),
+            time,
+        ));
         complete(&mut plan, &replica, &host);
         let outcome = machine.execute(Command {
             request_id: NO_REQUEST,

@@ -133,7 +133,7 @@ fn populate(seed: u64, shape: &Shape, world: &World, scenario: &Scenario) -> Sim
         let machine = world.machine(&name).clone();
         let servers = shape.addresses();
         sim.host(name, move || {
-            programs::serve(machine.clone(), servers.clone(), None)
+            programs::serve(machine.clone(), servers.clone(), None, std::time::Duration::ZERO)
         });
     }
     for name in shape.node_names() {

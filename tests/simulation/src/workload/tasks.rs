@@ -38,6 +38,7 @@ pub(crate) async fn operate(operator: &Operator, plan: &Plan) {
         change_server(operator, plan.change.as_ref()),
         switch_off_minority(operator, plan.deaths),
         rotate_data_key(operator, plan.rotation),
+        await_migrations(operator),
         let_wall_clock_jump(operator, plan.jump.as_ref()),
         join_all(features.filter_map(|feature| workload_of(*feature, operator))),
         OptionFuture::from(plan.is_only_slow.then(|| look_for_leader(operator))),
@@ -72,6 +73,28 @@ fn workload_of(feature: Feature, operator: &Operator) -> Option<LocalBoxFuture<'
         | Feature::Access
         | Feature::Restore => return None,
     })
+}
+
+/// An upgrade is complete when the leader has recorded the last migration. A server that stays dead may hold it back for ever.
+async fn await_migrations(operator: &Operator) {
+    let shape = operator.shape();
+    let begin = shape.upgrade_time(operator.evidence.seed, 0);
+    if begin.is_zero() || !shape.stay_dead.is_empty() {
+        return;
+    }
+    sleep(begin.saturating_sub(elapsed())).await;
+    let key = &Key::new(Kind::Namespace, "", "kube-system");
+    loop {
+        let stored = operator
+            .until_done(|client| async move { client.get(key).await })
+            .await;
+        let mut migrated = stored.clone();
+        bosun_core::migrations::skip_up_to(bosun_core::state::ENTRY_FORMAT, &mut migrated);
+        if migrated == stored {
+            return operator.reach(RarePath::Upgrade);
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// Lets in all clients but the first, which is the owner, and then the guest. Deletes the guest when the time has come.

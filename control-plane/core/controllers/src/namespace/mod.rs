@@ -86,7 +86,7 @@ impl Controller for NamespaceController {
 
 /// The writes that create the missing namespaces of [`BUILT_IN`]. [`bosun_core::stamp::Stamp`] adds uids and times; a
 /// leader proposes them before anything else.
-pub fn bootstrap(snapshot: &Snapshot, now: Time) -> Vec<Write> {
+pub fn bootstrap(snapshot: &Snapshot, entry_format: u32, now: Time) -> Vec<Write> {
     let missing = BUILT_IN
         .iter()
         .filter(|name| snapshot.find::<Namespace>("", name).is_none());
@@ -100,7 +100,7 @@ pub fn bootstrap(snapshot: &Snapshot, now: Time) -> Vec<Write> {
                 kinds::namespace::PRIORITY_SCOPE_ANNOTATION.into(),
                 "namespace".into(),
             );
-            migrations::skip_all(settings);
+            migrations::skip_up_to(entry_format, settings);
         }
     }
     writes

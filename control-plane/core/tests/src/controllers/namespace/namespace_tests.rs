@@ -204,7 +204,7 @@ fn the_built_in_ones_are_made_once() {
         number
     };
     let now = fixture.now();
-    let mut writes = bootstrap(&fixture.snapshot(), now);
+    let mut writes = bootstrap(&fixture.snapshot(), bosun_core::state::ENTRY_FORMAT, now);
     for write in &mut writes {
         if let Write::Create(object) = write {
             Stamp {
@@ -224,7 +224,10 @@ fn the_built_in_ones_are_made_once() {
         names,
         ["default", "kube-node-lease", "kube-public", "kube-system"]
     );
-    assert_eq!(bootstrap(&fixture.snapshot(), now), []);
+    assert_eq!(
+        bootstrap(&fixture.snapshot(), bosun_core::state::ENTRY_FORMAT, now),
+        []
+    );
     assert!(bosun_core::admission::priority::is_scoped_to_namespaces(
         &fixture.snapshot()
     ));

@@ -159,8 +159,7 @@ impl Contexts {
 
     /// A file for other clients that has this context alone, with its key.
     ///
-    /// The key is in the format SEC1, because the Java client fabric8 reads PKCS #8 as RSA. Logins stay in PKCS #8, the only format
-    /// that `bosun-client` of 0.4 reads.
+    /// The key is in the format SEC1, because the Java client fabric8 reads PKCS #8 as RSA.
     pub(crate) fn kubeconfig(&self, name: &str) -> Result<Value> {
         let (context, cluster, user) = self.parts(name)?;
         let mut user = user.clone();

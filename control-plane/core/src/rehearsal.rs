@@ -13,8 +13,6 @@ use crate::state::{Command, Machine, NO_REQUEST, Outcome, Snapshot, Write};
 
 /// The name of the volume by which restic's pods mount a repository.
 pub const REPOSITORY_VOLUME: &str = "repository";
-/// The variable with the options for `restic forget`. Only the pods of `bosun volume backup` have it.
-pub const KEEP_VARIABLE: &str = "BOSUN_KEEP";
 /// The annotation of a volume on shared storage that the original uses.
 const OF_ORIGINAL: &str = "bosun.dev/of-original";
 /// Why the Job controller creates no pods for a backup, which would write to the original's repository and prune it.

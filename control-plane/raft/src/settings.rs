@@ -123,7 +123,7 @@ impl RaftSettings {
             install_snapshot_timeout: 120_000,
             // A restarted leader must be elected again: its state machine may be behind what it once answered.
             enable_leader_restore: Some(false),
-            // A follower whose log went back notices that and joins again (log_check.rs). One of an older release is refilled instead.
+            // A follower whose log went back notices that and joins again (log_check.rs). Until then, the leader must not stop.
             allow_log_reversion: Some(true),
             ..openraft::Config::default()
         };

@@ -25,7 +25,7 @@ pub struct Keyring {
     /// Lets nodes into a cluster that has no server yet. The cluster stores them as Invitations when it is formed, and never
     /// reads them again.
     pub invitations: Vec<EarlyInvitation>,
-    /// Signs tokens while the cluster has a server of 0.4, and verifies those tokens afterwards.
+    /// Verifies stored tokens that have no public key.
     pub token_key: TokenKey,
     /// A key for daily backups that a person has chosen instead of [`Keyring::default_backup_key`].
     pub adopted_backup_key: Option<BackupKey>,

@@ -65,7 +65,7 @@ impl TokenSigner {
         token
     }
 
-    /// The key for tokens that servers of 0.4 must accept.
+    /// The key of stored tokens that have no public key.
     pub fn shared_key(&self) -> &TokenKey {
         &self.shared_key
     }

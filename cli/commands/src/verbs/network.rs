@@ -120,7 +120,7 @@ fn report(nodes: &[Arc<Node>], id: &str) -> Result<()> {
 fn verdict<'a>(node: &'a Node, id: &str) -> Option<Result<&'a str, &'a str>> {
     Some(match node::condition(node, NETWORK_CONDITION) {
         _ if !node::is_ready(node) => Err("the node is not ready"),
-        None => Err("the agent has --network off, or is of an older release"),
+        None => Err("the agent has --network off"),
         Some(network) if network.reason != "Routed" => Err(&network.message),
         Some(network) => match node::condition(node, CHECK_CONDITION).filter(|check| check.reason == id)? {
             check if check.status == "True" => Ok(&network.message),

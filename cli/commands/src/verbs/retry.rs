@@ -140,7 +140,7 @@ async fn retry_latest_run(context: &CommandContext, client: &Client, name: &str,
     let Some(run) = runs.first() else {
         bail!("no run of a pipeline has a step {name}; `bosun get cronjobs` lists the steps");
     };
-    // Older servers know only the retry of a failed Job.
+    // The retry of a stored Job keeps the indexes that have succeeded.
     if let (None, Some(failed)) = (&args.from, run.failed_job()) {
         match client.get_as::<Job>(context.namespace(), failed).await {
             Err(error) if error.is_not_found() => {}

@@ -43,7 +43,7 @@ pub struct TokenClaims {
     /// When it was signed.
     #[serde(rename = "iat")]
     pub issued_at: i64,
-    /// See [`token_issuer`]; or [`TOKEN_AUDIENCE`] while the cluster has a server of 0.4.
+    /// See [`token_issuer`]. A stored token may have [`TOKEN_AUDIENCE`].
     #[serde(rename = "iss")]
     pub issuer: String,
     /// The id of the token.

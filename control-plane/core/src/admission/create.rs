@@ -31,6 +31,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     reserved_names::drop_records(&mut object);
     check_size(&object)?;
     let mut wrong = kinds::validate(&object, snapshot.time_zones());
+    wrong.extend(job_retry::value_errors(snapshot, &object));
     wrong.extend(custom::errors(snapshot, None, &object));
     wrong.extend(missing_image::errors(snapshot, &object));
     wrong.extend(pipeline::error(snapshot, &object));
@@ -56,7 +57,6 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     priority::check_default(snapshot, &object)?;
     let mut warnings = warnings(snapshot, &object);
     warnings.extend(job_warning);
-    warnings.extend(kinds::create_warnings(&object));
     confinement::check(snapshot, None, &object)?;
     warnings.extend(pod_security::check(snapshot, None, &object)?);
     isolation_gaps::admit(snapshot, None, &mut object)?;

@@ -24,10 +24,6 @@ const COMPONENT: &str = "server";
 
 /// Completes the admission of a new object if that is a retry of a CronJob's Job.
 pub(super) fn admit(snapshot: &Snapshot, mut admitted: Admitted, now: Time) -> Result<Admitted, Refusal> {
-    let wrong = value_errors(snapshot, &admitted.object);
-    if !wrong.is_empty() {
-        return Err(Refusal::Invalid(admitted.object.key(), wrong));
-    }
     let retry = Job::from_object(&admitted.object)
         .filter(|job| job.metadata().annotations.contains_key(RETRY_OF_ANNOTATION));
     let Some(retry) = retry else {

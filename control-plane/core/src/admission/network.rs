@@ -36,7 +36,7 @@ pub(super) fn allocate(snapshot: &Snapshot, object: &mut Object) -> Result<(), R
         return Ok(());
     }
     let Some(ranges) = snapshot.ranges() else {
-        let message = "the cluster has no range for Services yet, because it is new or a server runs an older release: try again, or finish the upgrade";
+        let message = "the cluster has no range for Services yet, because it is new: try again";
         return Err(Refusal::Unavailable(message.into()));
     };
     let range = ranges.services;

@@ -91,19 +91,6 @@ pub(super) fn check_template_metadata(check: &mut Check, metadata: &ObjectMeta) 
     check_annotations(check, &metadata.annotations);
 }
 
-/// Keeps these annotations of the stored object if an update leaves them out.
-pub(super) fn keep_annotations(metadata: &mut ObjectMeta, stored: &ObjectMeta, names: &[&str]) {
-    for (name, value) in names
-        .iter()
-        .filter_map(|name| stored.annotations.get_key_value(*name))
-    {
-        metadata
-            .annotations
-            .entry(name.clone())
-            .or_insert_with(|| value.clone());
-    }
-}
-
 /// Keys and values of labels, or of a selector.
 pub(super) fn check_labels(check: &mut Check, field: &str, labels: &BTreeMap<String, String>) {
     check.at(field, |check| {

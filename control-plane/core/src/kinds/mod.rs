@@ -268,11 +268,6 @@ pub fn warnings(object: &Object) -> Vec<String> {
     with_message!(object, object => object.warnings())
 }
 
-/// No warning is only about new objects.
-pub fn create_warnings(_: &Object) -> Vec<String> {
-    Vec::new()
-}
-
 /// The warning about what an update changes; both objects are of one kind.
 pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
     match (stored, object) {

@@ -148,7 +148,7 @@ pub(super) fn containers(snapshot: &Snapshot, nodes: &[HeardNode]) -> Vec<Arc<Me
     found
 }
 
-/// Agents of older versions do not send it.
+/// Zero means that nothing was measured.
 fn add_processor_time(samples: &mut Samples<'_>, labels: &[(&str, &str)], nanos: u64) {
     if nanos > 0 {
         samples.add(labels, Duration::from_nanos(nanos).as_secs_f64());

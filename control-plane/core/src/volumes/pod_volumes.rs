@@ -427,8 +427,8 @@ impl PodVolumes {
     }
 }
 
-/// Why the pod waits for a claim that does not exist. Versions that knew no claims ran pods that do not use theirs, and manifests
-/// from that time still have to work.
+/// Why the pod waits for a claim that does not exist. A claim that no container uses holds back only the pods of
+/// Deployments, StatefulSets and DaemonSets, whose rollouts show that.
 fn why_missed(pod: &Pod, claim: &str) -> Option<String> {
     if ephemeral::is_named(pod, claim) {
         // The scheduler's placeholders have no name, and never get claims.

@@ -27,7 +27,7 @@ pub(crate) struct PeerAnswer {
     pub(crate) response: VoteResponse<Types>,
     /// What the clock of the server showed, in whole seconds. Servers of all releases send that.
     pub(crate) date: Option<Time>,
-    /// How long an fsync takes there; zero for a server of an older release.
+    /// How long an fsync takes there.
     pub(crate) sync_time: Duration,
 }
 

@@ -181,8 +181,7 @@ pub(crate) struct PageStart {
     /// The version of the first page.
     pub(crate) version: u64,
     after: Key,
-    /// How many objects were left after the previous page, so that no later page counts them again. Only for custom objects,
-    /// because released servers cannot read a token with this number.
+    /// How many objects were left after the previous page, so that no later page counts them again. Only for custom objects.
     remaining: Option<usize>,
 }
 

@@ -98,7 +98,7 @@ async fn read(client: &Client, source: &Source, sender: &mpsc::Sender<PrintedLin
         let Err(error) = copy(client, source, sender, &mut position).await else {
             return;
         };
-        // An older server says this of a deleted pod that wrote nothing.
+        // A deleted pod that wrote nothing may have left nothing to find.
         if error.is_not_found() && position.lines == 0 {
             return;
         }

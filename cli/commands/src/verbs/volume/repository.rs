@@ -144,7 +144,6 @@ impl Repository {
         set_variable(&mut spec.containers[0], "RESTIC_CACHE_DIR", "/tmp/cache");
         // Without a terminal, restic shows progress only if this is set.
         set_variable(&mut spec.containers[0], "RESTIC_PROGRESS_FPS", "0.2");
-        // Clients of 0.5.0 read the options of a backup from its first volume.
         if let Some(data) = data {
             mount(&mut spec, DATA_VOLUME, DATA_PATH, data);
         }

@@ -193,9 +193,8 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
 fn admitted_template(context: &JobContext<'_>) -> Result<PodTemplateSpec, String> {
     let metadata = context.job.metadata();
     let mut template = context.spec.template.clone().unwrap_or_default();
-    backups::complete(context.snapshot, &metadata.namespace, &mut template);
+    let has_got_script = backups::complete(context.snapshot, &metadata.namespace, &mut template);
     if rehearsal::is_on(context.snapshot) {
-        let has_got_script = context.spec.template.as_ref() != Some(&template);
         let owner = context.snapshot.controller::<CronJob>(metadata);
         if has_got_script || owner.is_some_and(|owner| owner.metadata().annotations.contains_key(BACKUP_OF)) {
             return Err(rehearsal::NO_BACKUPS.to_owned());

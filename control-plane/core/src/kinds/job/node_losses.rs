@@ -23,7 +23,7 @@ pub fn scheduled_time_if_lost(pod: &Pod) -> Option<Time> {
     let is_lost = match status.reason.as_str() {
         NODE_LOST => true,
         "Terminated" => is_stopped_by_node(pod),
-        // Older agents give no reason when their node shuts down.
+        // A stored pod may have no reason, although its node has shut down.
         "" => is_stopped_by_node(pod) || has_vanished(pod),
         _ => false,
     };

@@ -25,7 +25,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
 
 use super::pod::validation::TAINT_EFFECTS;
-use super::{Column, Rules, age, metadata, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
 use crate::validation::check::Check;
 use crate::validation::names;
@@ -67,19 +67,9 @@ impl Rules for Node {
         }
     }
 
-    /// A manifest that leaves out the tunnel or the range does not take the node out of the network. A client that does not know
+    /// A manifest that leaves out the range does not take the node out of the network. A client that does not know
     /// `declaredFeatures` does not remove them, because the agent declares them only when it joins.
     fn keep_stored(&mut self, stored: &Self) {
-        metadata::keep_annotations(self.metadata_mut(), stored.metadata(), &TUNNEL_ANNOTATIONS);
-        metadata::keep_annotations(
-            self.metadata_mut(),
-            stored.metadata(),
-            &[
-                extended_resources::OF_AGENT,
-                WATCHDOG_ANNOTATION,
-                OUTDATED_SUPERVISOR_ANNOTATION,
-            ],
-        );
         extended_resources::follow_capacity(self, stored);
         if let Some(new) = self
             .status

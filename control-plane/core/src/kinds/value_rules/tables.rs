@@ -195,7 +195,7 @@ fn divisor(selector: &Value) -> Option<String> {
         Quantity::from(quantity)
             .amount()
             .ok()
-            .map(|amount| amount.nanos())
+            .map(bosun_proto::scalars::Amount::nanos)
     };
     let is_allowed =
         ["", "0"].contains(&divisor) || allowed.split(' ').any(|one| nanos(one) == nanos(divisor));

@@ -14,13 +14,14 @@ use ring::digest::{SHA256, digest};
 pub use self::origin::{Origin, line_tag, size_tags};
 use super::{clones, lines};
 use crate::kinds::{controller_of, cron_job, job, persistent_volume, persistent_volume_claim};
-pub use crate::rehearsal::KEEP_VARIABLE;
 use crate::state::Snapshot;
 
 /// The whole command of a container that gets the script.
 pub const SUPPLIED_COMMAND: &str = "bosun-volume-backup";
 /// The name of the volume that restic reads.
 pub const DATA_VOLUME: &str = "data";
+/// The variable with the options for `restic forget`.
+pub const KEEP_VARIABLE: &str = "BOSUN_KEEP";
 /// The variable with the tags of the snapshot.
 pub const TAGS_VARIABLE: &str = "BOSUN_TAGS";
 /// The SHA-256 of the script that 0.5.0 has stored in the CronJobs of volume backups.
@@ -90,8 +91,8 @@ pub fn copies_files(driver: &str) -> bool {
     DRIVERS_THAT_COPY_FILES.contains(&driver)
 }
 
-/// Gives the template of a Job's pods the script and the origin, if it is that of a backup.
-pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) {
+/// Gives the template of a Job's pods the script and the origin, if it is that of a backup. Returns whether it is.
+pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) -> bool {
     let is_backup =
         |container: &Container| container.command == [SUPPLIED_COMMAND] || has_retired_script(container);
     let Some(spec) = template
@@ -99,7 +100,7 @@ pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplate
         .as_mut()
         .filter(|spec| spec.containers.first().is_some_and(is_backup))
     else {
-        return;
+        return false;
     };
     let claim = claim_name(spec).and_then(|name| snapshot.find::<PersistentVolumeClaim>(namespace, name));
     let volume = claim.and_then(|claim| {
@@ -132,6 +133,7 @@ pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplate
             .annotations
             .insert(BACKUP_CLONE.into(), "true".into());
     }
+    true
 }
 
 fn claim_name(spec: &PodSpec) -> Option<&str> {

@@ -99,7 +99,7 @@ fn clients_with_a_key_may_use_any_name() {
     }
 }
 
-/// Agents of older versions may know the servers by names that these do not know.
+/// gRPC clients may know the servers by names that these do not know.
 #[test]
 fn clients_that_speak_http2_in_plain_text_may_use_any_name() {
     let grpc = "content-type: application/grpc";

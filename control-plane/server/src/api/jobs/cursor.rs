@@ -142,7 +142,7 @@ impl Cursor {
         let recent = ranks[ranks.len() - DONE_MAX / 2];
         let before = recent.min(next).max(self.done_before());
         (self.0.done_before_scheduled_at, self.0.done_before_digest) = before;
-        // Older servers know only this time.
+        // A cursor that a client has stored may have only this time.
         let seconds = (before.0 / 1000)
             .min(created(pod))
             .min(oldest.unwrap_or(i64::MAX))

@@ -61,16 +61,15 @@ pub(super) struct Row {
 
 /// The row for an object.
 pub(super) fn row(object: &Object, custom: Option<&CustomVersion>, include: IncludeObject, now: Time) -> Row {
-    let mut cells = match custom {
-        Some(custom) => custom.version().cells(&object.to_json(), now),
-        None => {
-            let texts = kinds::columns(object.kind())
-                .iter()
-                .zip(kinds::cells(object, now));
-            texts
-                .map(|(column, text)| cell(type_of(object.kind(), column), text))
-                .collect()
-        }
+    let mut cells = if let Some(custom) = custom {
+        custom.version().cells(&object.to_json(), now)
+    } else {
+        let texts = kinds::columns(object.kind())
+            .iter()
+            .zip(kinds::cells(object, now));
+        texts
+            .map(|(column, text)| cell(type_of(object.kind(), column), text))
+            .collect()
     };
     if kinds::name_first(object.kind()) {
         cells.insert(0, object.metadata().name.as_str().into());

@@ -261,7 +261,7 @@ fn variable_warning(name: &str, value: &str, dialect: Dialect) -> Option<&'stati
 }
 
 fn shell_words(shell: &str, command: &str, input: &str) -> Vec<String> {
-    // The variable is still set where the runtime does not wait for background processes: in an image, and under an older agent.
+    // The variable is still set where the runtime does not wait for background processes, as in an image.
     let may_fork = command.replace("&&", "").replace(">&", "").contains('&');
     let command = if may_fork {
         format!(r#"[ -z "${BACKGROUND_SECONDS}" ] || trap wait EXIT; {command}"#)

@@ -205,7 +205,7 @@ fn an_order_that_has_crossed_a_binding_releases_nothing() {
     fixture.finish("first", 0);
     let late = fixture.snapshot();
     let ordering = holders::follow_pods(&late, late.find("", "export").unwrap()).unwrap();
-    // A leader of 0.5.0 does not count writers, so its binding leaves the volume unchanged.
+    // The worst case: the binding leaves the volume unchanged.
     let mut binding = bindings.remove(0).1.writes;
     binding.retain(|write| write.kind() != Kind::PersistentVolume);
     fixture.must(binding);

@@ -31,7 +31,7 @@ pub(super) const RESIZE: u8 = 4;
 /// How often a silent client gets a ping. If the ping cannot be delivered, the client has gone.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a pod may take to read what a client sent before it disconnected. Agents end the stream earlier: once the
-/// command has read its input and had time to finish. Older agents do not.
+/// command has read its input and had time to finish.
 const REMAINING_INPUT_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long a client that detaches still gets output, so that it sees a quick response to its input.
 const DETACH_DELAY: Duration = Duration::from_secs(1);

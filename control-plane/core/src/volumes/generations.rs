@@ -56,7 +56,7 @@ impl Generation {
         let metadata = claim.metadata();
         format!(
             "node {} has later data of persistentvolumeclaim {:?} than the restored cluster knows: use that data with \
-             `bosun volume adopt {} -n {}`, or add --keep to go on with the earlier data",
+             `bosun volume adopt {} -n {}`, or add --keep to that command to go on with the earlier data",
             self.node, metadata.name, metadata.name, metadata.namespace
         )
     }

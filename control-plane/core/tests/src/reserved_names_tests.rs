@@ -230,6 +230,7 @@ All names that Bosun gives a meaning to. It treats any other name, and one of th
 
 The writer of an annotation or a label decides what your requests can do to it. If you make a change that the writer does not allow,
 Bosun ignores that change with a warning, and stores the rest. So you can apply the output of `get -o yaml` again.
+But remove `bosun.dev/trigger` from an export that you keep: applying it later replaces the waiting runs with those of the export.
 
 | Writer | What your requests can do |
 |---|---|

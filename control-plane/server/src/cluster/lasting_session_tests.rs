@@ -148,8 +148,13 @@ async fn create_running_pod(world: &World) {
         .into(),
         ..PodSpec::default()
     };
+    // While all nodes are silent, a leader gives up only the pods that their node has killed.
+    let mut metadata = named("written-1", "p");
+    metadata
+        .annotations
+        .insert("bosun.dev/on-node-loss".into(), "stop".into());
     let pod = Pod {
-        metadata: Some(named("written-1", "p")),
+        metadata: Some(metadata),
         spec: Some(spec.into()),
         status: Some(PodStatus {
             phase: "Running".into(),

@@ -83,6 +83,19 @@ fn dependents_stay_whose_owner_is_of_a_kind_that_their_release_did_not_know() {
     }
 }
 
+/// A leader of the last release may still store what the newer migrations are for.
+#[test]
+fn a_new_cluster_skips_only_the_migrations_of_its_entry_format() {
+    for (format, expected) in [(9, true), (ENTRY_FORMAT, false)] {
+        let mut fixture = of_last_release();
+        let stored = fixture.get::<Namespace>("kube-system").into();
+        let mut settings = bosun_proto::Object::clone(&stored);
+        migrations::skip_up_to(format, &mut settings);
+        fixture.must(vec![Write::replace(&stored, settings)]);
+        assert_eq!(fixture.snapshot().awaits_migration(), expected);
+    }
+}
+
 #[test]
 fn an_owner_that_exists_keeps_its_dependents() {
     let mut fixture = Fixture::with_node();

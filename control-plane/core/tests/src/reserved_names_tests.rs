@@ -166,6 +166,16 @@ fn only_the_creators_records_are_taken_from_a_new_object() {
 }
 
 #[test]
+fn a_setting_is_a_users_own_name_in_another_namespace() {
+    let mut fixture = Fixture::default();
+    fixture.apply(
+        "{apiVersion: v1, kind: Namespace, metadata: {name: a, annotations: {bosun.dev/migration: x}}}",
+    );
+    let stored = fixture.get::<bosun_proto::core_v1::Namespace>("a");
+    assert_eq!(stored.metadata.unwrap().annotations["bosun.dev/migration"], "x");
+}
+
+#[test]
 fn a_manifest_erases_nothing_that_a_command_has_written() {
     for row in rows_of(&[Writer::Commands, Writer::Administrators]) {
         let value = match row.name {

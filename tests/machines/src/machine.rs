@@ -328,12 +328,17 @@ impl Machine {
 
     /// Kills a service of [`enable`](Self::enable), and starts it again.
     pub fn restart(&self, name: &str) {
+        self.stop(name, "KILL");
+        self.start_service(name);
+    }
+
+    /// Starts an enabled service that was stopped.
+    pub fn start_service(&self, name: &str) {
         let services = self.state.lock().services.clone();
         let (_, command) = services
             .iter()
             .find(|(known, _)| known == name)
             .expect("the service is enabled");
-        self.stop(name, "KILL");
         self.spawn(name, command);
     }
 

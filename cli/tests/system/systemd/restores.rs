@@ -94,7 +94,7 @@ fn restore_on_old_machine(site: &Site) {
     second.says(&join_command(third, second), "survives the loss");
 }
 
-/// The steps that the manual of 0.5.0 has.
+/// Restores by hand, without `cluster init --restore`.
 fn restore_by_hand(site: &Site) {
     let [first, second, third] = site.servers();
     back_up(third);

@@ -217,9 +217,14 @@ impl Cluster {
 
     /// Restarts the server and then the agents with another binary, for [`User::Root`]. The pods run on.
     pub(super) fn upgrade(&self, program: &Path) {
-        for (machine, service) in self.machines.iter().zip(["server", "agent", "agent"]) {
+        // Programs before the minimum release must not run beside the new ones. An agent takes its supervisor with it.
+        let services = self.machines.iter().zip(["server", "agent", "agent"]);
+        for (machine, service) in services.clone().rev() {
+            machine.stop(service, "TERM");
+        }
+        for (machine, service) in services {
             machine.install(program);
-            machine.restart(service);
+            machine.start_service(service);
         }
     }
 

@@ -1,4 +1,4 @@
-//! A cluster of 0.5.0 with scheduled backups is upgraded in one step. `.ci/run` selects this test by the name of this module, because the
+//! A cluster of 0.5.0 with scheduled backups is stopped, and upgraded in one step. `.ci/run` selects this test by the name of this module, because the
 //! release has to be built first.
 
 use std::path::PathBuf;
@@ -66,7 +66,8 @@ fn scheduled_backups_are_converted_and_old_snapshots_restore() {
     cluster.bosun(&format!(
         "get cronjob {CLAIM}-backup -o yaml | grep -e --keep-last=50"
     ));
-    assert!(snapshot_count(cluster, CLAIM) >= 4);
+    // The first backup, a scheduled one, and that of the old client.
+    assert!(snapshot_count(cluster, CLAIM) >= 3);
 
     // The old release has made this backup, and the move after it.
     cluster.restore();

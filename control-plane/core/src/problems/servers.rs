@@ -73,7 +73,7 @@ impl ServerFacts {
     }
 }
 
-/// Whether a server that has last answered the leader so long ago counts as silent.
+/// Whether a server counts as silent. `silence` is the time since its last answer to the leader, or `None` if it has given none.
 pub fn is_silent(silence: Option<Duration>) -> bool {
     silence.is_none_or(|silence| silence >= SILENT_MAX)
 }

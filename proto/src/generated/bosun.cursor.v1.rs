@@ -8,13 +8,10 @@ pub struct JobCursor {
     pub job: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub job_uid: ::prost::alloc::string::String,
-    /// The client has all output of the pods that are older than this and not listed. Seconds since 1970.
-    #[prost(int64, tag = "4")]
-    pub done_before: i64,
     /// By a digest of the pod's uid.
     #[prost(btree_map = "fixed64, message", tag = "5")]
     pub pods: ::prost::alloc::collections::BTreeMap<u64, PodPosition>,
-    /// The client also has all output of the ended pods that are not listed and come before this place. Pods are ordered by the time at
+    /// The client has all output of the ended pods that are not listed and come before this place. Pods are ordered by the time at
     /// which they got their node, in milliseconds since 1970, and then by the digest of their uid.
     #[prost(int64, tag = "6")]
     pub done_before_scheduled_at: i64,

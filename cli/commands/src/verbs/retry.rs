@@ -191,9 +191,7 @@ async fn retry_run(
     let request = Object::from(retry_from(newest, from, &name));
     let checked = client.create(&request, true).await?.object;
     if step::run_of(checked.metadata()).is_none() || owner_name(checked.metadata()) != Some(from) {
-        bail!(
-            "cannot retry the run {run} from {from}: its steps are no pipeline any more, or the servers are older than this program"
-        );
+        bail!("cannot retry the run {run} from {from}: its steps are no pipeline any more");
     }
     let written = client.create(&request, dry_run.on()).await?;
     let (created, what) = (

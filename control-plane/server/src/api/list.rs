@@ -171,7 +171,8 @@ pub(crate) struct Page {
     pub(crate) version: u64,
     /// Requests the next page; empty when there is none.
     pub(crate) continue_token: String,
-    /// How many selected objects come after this page. For custom objects, it is an estimate, and 0 if their content is selected.
+    /// How many selected objects come after this page. After the first page, it is an estimate. It is 0 if the content of
+    /// custom objects is selected.
     pub(crate) remaining: usize,
 }
 
@@ -181,7 +182,7 @@ pub(crate) struct PageStart {
     /// The version of the first page.
     pub(crate) version: u64,
     after: Key,
-    /// How many objects were left after the previous page, so that no later page counts them again. Only for custom objects.
+    /// How many objects were left after the previous page, so that no later page counts them again. A token of the last release may lack it.
     remaining: Option<usize>,
 }
 
@@ -213,10 +214,7 @@ impl PageStart {
 
     fn token(version: u64, last: &Object, remaining: usize) -> String {
         let key = last.key();
-        match key.kind {
-            Kind::CustomObject => format!("{version}-{remaining}:{}/{}", key.namespace, key.name),
-            _ => format!("{version}:{}/{}", key.namespace, key.name),
-        }
+        format!("{version}-{remaining}:{}/{}", key.namespace, key.name)
     }
 }
 

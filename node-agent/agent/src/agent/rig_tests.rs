@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use bosun_host::Clock;
 use bosun_host_testing::Pipes;
 use bosun_proto::api::DialogueInput;
+use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::node_agents_server::{NodeAgents, NodeAgentsServer};
 use bosun_proto::node::session_event::Event;
@@ -466,6 +467,7 @@ fn spawn_rig_with(seed: u64) -> Shared {
         });
         let serving = tonic::transport::Server::builder()
             .add_service(NodeAgentsServer::new(server))
+            .add_service(TailsServer::new(crate::whole_agent::no_output::NoOutput))
             .serve_with_incoming(incoming);
         tokio::spawn(serving);
     }

@@ -15,7 +15,7 @@ use super::oom_score::oom_score_adj;
 use super::security_context::Contexts;
 use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::mounts;
-use super::{ContainerRecord, NodeFacts, PodRecord, enforcement, ephemeral};
+use super::{ContainerRecord, NodeFacts, PodRecord, ephemeral};
 
 /// The default path for termination messages. Source: Kubernetes.
 const MESSAGE_PATH: &str = "/dev/termination-log";
@@ -116,7 +116,7 @@ pub(super) fn container_spec(
         security: if has_image {
             contexts.options()?
         } else {
-            security_of_process(&record.pod, &contexts)?
+            security_of_process(&contexts)?
         },
         stdin: spec.stdin,
         stdin_once: spec.stdin_once,
@@ -126,12 +126,11 @@ pub(super) fn container_spec(
 }
 
 /// A host process only gets its groups.
-fn security_of_process(pod: &Pod, contexts: &Contexts<'_>) -> Result<SecurityOptions, SpecError> {
-    let mut security = SecurityOptions::default();
-    if enforcement::applies(pod) {
-        security.groups = contexts.groups()?;
-    }
-    Ok(security)
+fn security_of_process(contexts: &Contexts<'_>) -> Result<SecurityOptions, SpecError> {
+    Ok(SecurityOptions {
+        groups: contexts.groups()?,
+        ..SecurityOptions::default()
+    })
 }
 
 /// Where the termination message comes from. Its file has to be created and mounted. To avoid that cost for
@@ -190,8 +189,7 @@ pub(super) fn hostname(pod: &Pod) -> String {
 
 /// The lines that a pod adds to /etc/hosts.
 pub(super) fn host_aliases(pod: &Pod) -> Vec<HostAlias> {
-    let specs = pod.spec.iter().filter(|_| enforcement::applies(pod));
-    let aliases = specs.flat_map(|spec| &spec.host_aliases);
+    let aliases = pod.spec.iter().flat_map(|spec| &spec.host_aliases);
     aliases
         .map(|alias| HostAlias {
             address: alias.ip.clone(),

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bosun_proto::core_v1::{Container, PodSpec};
 use bosun_proto::scalars::{Amount, Quantity};
 
+use super::PodRecord;
 use super::eviction::{ScarceResource, is_critical};
-use super::{PodRecord, enforcement};
 
 /// The limits of a pod, in bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct DiskUsage {
 impl DiskLimits {
     /// The limits to check now. `None` if the pod has none, may not be evicted, or is ending anyway.
     pub fn of(record: &PodRecord) -> Option<Self> {
-        if !enforcement::applies(&record.pod) || record.ending.is_some() || is_critical(record) {
+        if record.ending.is_some() || is_critical(record) {
             return None;
         }
         Self::of_spec(record.pod.spec.as_deref()?)

@@ -12,7 +12,7 @@ use bosun_runtime::{API_HOST, HOSTS, NSSWITCH, alias_lines, own_hosts};
 
 use super::container_spec::{host_aliases, hostname};
 use super::network::{Reach, private_address};
-use super::{NodeFacts, PodRecord, enforcement, images};
+use super::{NodeFacts, PodRecord, images};
 
 /// Resolvers ignore further servers. Source: resolv.conf(5).
 const SERVERS_MAX: usize = 3;
@@ -52,9 +52,7 @@ enum Policy {
 
 /// The files of a pod. `gateway` is where a pod with its own network reaches the node.
 pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<IpAddr>) -> Vec<NameFile> {
-    let Some(spec) = record.pod.spec.as_ref().filter(|spec| {
-        node.mounts_volumes && (spec.dns_config.is_none() || enforcement::applies(&record.pod))
-    }) else {
+    let Some(spec) = record.pod.spec.as_ref().filter(|_| node.mounts_volumes) else {
         return Vec::new();
     };
     let policy = policy_of(spec);

@@ -16,7 +16,6 @@ use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
 use super::{
     Cause, ContainerRecord, ContainerState, CrashLoop, HookState, Image, Phase, PodRecord, Role, RunProgress,
-    enforcement,
 };
 
 /// The record of an assigned pod. `found` has its containers in the runtime. For others, the status counts that the
@@ -50,7 +49,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
             container.has_started |= container.role == Role::Sidecar;
         }
     }
-    keep_decisions(&mut pod, &reported, now);
+    keep_decisions(&mut pod, &reported);
     let mut record = PodRecord {
         pod,
         uid,
@@ -92,7 +91,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
 }
 
 /// Puts the parts of the reported status into `pod` that decide how it runs.
-fn keep_decisions(pod: &mut Pod, reported: &PodStatus, now: WallTime) {
+fn keep_decisions(pod: &mut Pod, reported: &PodStatus) {
     if reported.pod_ip != reported.host_ip {
         pod.status
             .get_or_insert_default()
@@ -115,11 +114,11 @@ fn keep_decisions(pod: &mut Pod, reported: &PodStatus, now: WallTime) {
         .conditions
         .iter()
         .find(|condition| condition.r#type == FROM_IMAGE);
-    for condition in enforcement::decide(pod, reported, now)
-        .into_iter()
-        .chain(of_images.cloned())
-    {
-        pod.status.get_or_insert_default().conditions.push(condition);
+    if let Some(condition) = of_images {
+        pod.status
+            .get_or_insert_default()
+            .conditions
+            .push(condition.clone());
     }
 }
 

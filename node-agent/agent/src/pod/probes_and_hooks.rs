@@ -13,7 +13,7 @@ use super::action::{Action, of_hook};
 use super::lifecycle::{Advance, Note, Step};
 use super::probes::{ProbeKind, ProbeResult, ProbeState, ProbeVerdict};
 use super::termination::grace;
-use super::{ContainerState, HookState, NodeFacts, PodRecord, RunProgress, enforcement};
+use super::{ContainerState, HookState, NodeFacts, PodRecord, RunProgress};
 
 /// A container that runs at least this long gets an Event about its start. Most Jobs end earlier. An Event for each
 /// would double what the control plane writes for them, and their exit shows that they started.
@@ -76,15 +76,14 @@ pub(super) fn run_hooks_and_probes(
         advance.steps.push(Step::Hook(Box::new(HookCall {
             id: id(),
             hook: Hook::PostStart,
-            action: enforcement::action(&record.pod, of_hook(handler, spec, record.probe_address(node))),
+            action: of_hook(handler, spec, record.probe_address(node)),
         })));
     }
     let mut probe = |kind, passes| {
         let address = record.probe_address(node);
         // If the clock was set back since the start, the probe must not wait until then.
         let probing = ProbeState::new(id(), kind, spec, address, started_at.min(now), passes);
-        if let Some(mut probing) = probing {
-            probing.action = enforcement::action(&record.pod, probing.action);
+        if let Some(probing) = probing {
             advance.steps.push(Step::Probe(Box::new(probing)));
         }
     };

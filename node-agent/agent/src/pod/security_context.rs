@@ -4,9 +4,9 @@
 use bosun_proto::core_v1::{Container, Pod, PodSecurityContext, PodSpec, SecurityContext};
 use bosun_runtime::{Seccomp, SecurityOptions, User};
 
+use super::NodeFacts;
 use super::container_spec::SpecError;
 use super::images::Image;
-use super::{NodeFacts, enforcement};
 
 /// Both security contexts. The container's overrides the pod's.
 pub(super) struct Contexts<'a> {
@@ -117,7 +117,7 @@ impl<'a> Contexts<'a> {
 
 /// The group that owns the pod's volumes, if one is set and its containers can be in it.
 pub(super) fn group_of_volumes(pod: &Pod, node: &NodeFacts) -> Option<u32> {
-    let joins_group = node.runs_image(pod) || (node.is_root && enforcement::applies(pod));
+    let joins_group = node.runs_image(pod) || node.is_root;
     if !joins_group {
         return None;
     }

@@ -13,7 +13,7 @@ use super::status::{CONFIG_ERROR, CONTAINER_CREATING};
 use super::volumes::files;
 use super::{
     ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, Role, api_access, csi_volumes,
-    enforcement, image_choice, images, sysctls,
+    ignored_fields, image_choice, images, sysctls,
 };
 
 /// The pause before a container that could not be prepared is tried again.
@@ -82,7 +82,7 @@ pub(super) fn start(
             }
             if !record.has_begun() {
                 advance.notes.extend(api_access::obstacle(&record.pod, node));
-                advance.notes.extend(enforcement::obstacles(&record.pod, node));
+                advance.notes.extend(ignored_fields::obstacles(&record.pod, node));
                 advance.notes.extend(sysctls::obstacle(&record.pod, node));
             }
             record.containers[index].state = ContainerState::Starting;

@@ -14,9 +14,7 @@ use bosun_runtime::{ContainerId, Ended, is_of_node};
 use super::network::drains_for_shutdown;
 use super::pause::Pause;
 use super::termination::{ONLY_LINUX, OS_NOT_SUPPORTED};
-use super::{
-    Cause, ContainerRecord, ContainerState, CrashLoop, NodeFacts, Phase, PodRecord, Role, enforcement,
-};
+use super::{Cause, ContainerRecord, ContainerState, CrashLoop, NodeFacts, Phase, PodRecord, Role};
 
 /// The conditions that the agent sets. The others belong to the scheduler and the control plane.
 pub const OWN_CONDITIONS: [&str; 4] = [
@@ -395,7 +393,6 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
         })
         .collect();
     conditions.extend(record.last_pause.map(Pause::condition));
-    conditions.extend(enforcement::condition(&record.pod).cloned());
     let cause = record
         .ending
         .filter(|_| record.stopped)

@@ -15,7 +15,6 @@ use super::probes_and_hooks::{Hook, HookCall};
 use super::restart::Restart;
 use super::{
     Cause, ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, PodTermination, Role, Signalled,
-    enforcement,
 };
 
 /// The default grace period in seconds. The API server sets it; this is for pods without it.
@@ -308,6 +307,6 @@ fn pre_stop(record: &PodRecord, container: &ContainerRecord, node: &NodeFacts) -
     Some(HookCall {
         id: record.container_id(container),
         hook: Hook::PreStop,
-        action: enforcement::action(&record.pod, of_hook(handler, spec, record.probe_address(node))),
+        action: of_hook(handler, spec, record.probe_address(node)),
     })
 }

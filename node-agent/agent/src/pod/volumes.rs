@@ -17,7 +17,7 @@ use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
 use super::security_context::{group_of_volumes, only_user};
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
-use super::{NodeFacts, api_access, enforcement, log_collector};
+use super::{NodeFacts, api_access, log_collector};
 use crate::volumes::files::{FileOwner, VolumeFile, VolumeFiles};
 
 /// The default mode of files. Source: Kubernetes.
@@ -298,7 +298,7 @@ pub(super) fn mounts(
             source,
             sub_path: sub_path(mount, values, &mut bytes).map_err(|problem| refuse(&problem))?,
             read_only: mount.read_only || is_read_only,
-            propagation: propagation(pod, mount),
+            propagation: propagation(mount),
         });
     }
     mounts.extend(log_collector::mount(pod, &mounts, node));
@@ -308,12 +308,8 @@ pub(super) fn mounts(
     Ok(mounts)
 }
 
-fn propagation(pod: &Pod, mount: &VolumeMount) -> Propagation {
-    match mount
-        .mount_propagation
-        .as_deref()
-        .filter(|_| enforcement::applies(pod))
-    {
+fn propagation(mount: &VolumeMount) -> Propagation {
+    match mount.mount_propagation.as_deref() {
         Some("HostToContainer") => Propagation::HostToContainer,
         Some("Bidirectional") => Propagation::Bidirectional,
         _ => Propagation::Private,

@@ -73,12 +73,15 @@ fn the_group_of_the_volumes_may_read_their_files() {
         r#"{"metadata": {"namespace": "n"}, "spec": {"securityContext": {"fsGroup": 7},
         "volumes": [{"name": "v", "secret": {"secretName": "s", "defaultMode": 256}}]}}"#,
     );
-    let new = crate::pod::new_record(pod.clone(), &[], crate::pod::testing::at(0)).pod;
-    assert_eq!(files(&new, &knowing()).unwrap()[0].group, Some(7));
-    // The processes of a pod without `bosun.dev/FieldsEnforced` are not in the group.
-    for (has_images, expected) in [(true, (Some(7), 0o440)), (false, (None, 0o400))] {
+    // Without root, the agent cannot add host processes to the group.
+    for (has_images, is_root, expected) in [
+        (true, false, (Some(7), 0o440)),
+        (false, true, (Some(7), 0o440)),
+        (false, false, (None, 0o400)),
+    ] {
         let node = NodeFacts {
             has_images,
+            is_root,
             ..knowing()
         };
         let volumes = files(&pod, &node).unwrap();

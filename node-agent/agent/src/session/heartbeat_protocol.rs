@@ -413,15 +413,10 @@ impl Protocol {
         if response.term != session.origin.term && !is_valid {
             return Err(Failure::SessionOver);
         }
-        let lease_ms = if response.lease_ms > 0 {
-            response.lease_ms
-        } else {
-            session.origin.lease_ms
-        };
         self.lease = Some(Lease::granted(
             self.lease,
             (sent_at, now),
-            duration(lease_ms),
+            duration(response.lease_ms),
             session.number,
         ));
         self.interval = duration(response.heartbeat_interval_ms);

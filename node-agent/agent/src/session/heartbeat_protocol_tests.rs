@@ -79,6 +79,7 @@ impl Model {
                     self.hedged += usize::from(self.protocol.is_hedge(&connection));
                     let answer = HeartbeatResponse {
                         heartbeat_interval_ms: INTERVAL_MS,
+                        lease_ms: 8_000,
                         ..HeartbeatResponse::default()
                     };
                     let failed = Event::Heartbeat(sent, Err(Failure::Unreachable));
@@ -177,6 +178,7 @@ fn leaves_at(downloads: &[u64]) -> Option<u64> {
     };
     let answer = HeartbeatResponse {
         heartbeat_interval_ms: 1_000,
+        lease_ms: 8_000,
         ..HeartbeatResponse::default()
     };
     protocol.step(Event::Joined(sent, joined), start);

@@ -4,6 +4,7 @@
     reason = "the scripted server listens by itself and files are looked at directly"
 )]
 
+pub(crate) mod no_output;
 pub(crate) mod pods;
 
 use std::pin::Pin;
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use bosun_host::Host;
 use bosun_proto::api::DialogueInput;
+use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::core_v1::{Pod, PodStatus};
 use bosun_proto::node::node_agents_server::{NodeAgents, NodeAgentsServer};
 use bosun_proto::node::session_event::Event;
@@ -98,6 +100,7 @@ impl NodeAgents for Script {
         let answers = first.chain(heartbeats).map(move |heartbeat| {
             count.send_modify(|count| *count += 1);
             heartbeat.map(|_| HeartbeatResponse {
+                lease_ms: 60_000,
                 heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,
                 ..HeartbeatResponse::default()
             })
@@ -197,6 +200,7 @@ impl Rig {
         let server_stop = CancellationToken::new();
         let server = tonic::transport::Server::builder()
             .add_service(NodeAgentsServer::new(script))
+            .add_service(TailsServer::new(no_output::NoOutput))
             .serve_with_incoming_shutdown(
                 TcpListenerStream::new(listener),
                 server_stop.clone().cancelled_owned(),

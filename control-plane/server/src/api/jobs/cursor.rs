@@ -77,7 +77,7 @@ impl Cursor {
     pub(super) fn is_done(&self, pod: &Pod) -> bool {
         match self.0.pods.get(&id(pod)) {
             Some(position) => position.done_at.is_some(),
-            None => created(pod) < self.0.done_before || rank(pod) < self.done_before(),
+            None => rank(pod) < self.done_before(),
         }
     }
 
@@ -119,8 +119,8 @@ impl Cursor {
     }
 
     /// Notes that the client has got all output of a pod. Of the pods that have not [begun](Self::begin), `next` is the lowest rank
-    /// that one has or can get, and `oldest` the earliest creation.
-    pub(super) fn finish(&mut self, pod: &Pod, next: Rank, oldest: Option<i64>) {
+    /// that one has or can get.
+    pub(super) fn finish(&mut self, pod: &Pod, next: Rank) {
         // If the pod is deleted, only the time of its end is left to tell its age.
         let ended = pod::finished_at(pod).unwrap_or_default();
         let (scheduled_at, _) = rank(pod);
@@ -142,12 +142,6 @@ impl Cursor {
         let recent = ranks[ranks.len() - DONE_MAX / 2];
         let before = recent.min(next).max(self.done_before());
         (self.0.done_before_scheduled_at, self.0.done_before_digest) = before;
-        // A cursor that a client has stored may have only this time.
-        let seconds = (before.0 / 1000)
-            .min(created(pod))
-            .min(oldest.unwrap_or(i64::MAX))
-            .max(self.0.done_before);
-        self.0.done_before = seconds;
         let JobCursor {
             pods,
             unlisted_end_max,
@@ -155,7 +149,7 @@ impl Cursor {
         } = &mut self.0;
         pods.retain(|id, pod| {
             let Some(time) = pod.scheduled_at else {
-                return pod.done_at.is_none_or(|time| time >= seconds);
+                return true;
             };
             let end = time.saturating_add(pod.duration_ms);
             let ends_later = (end, *id) >= before;
@@ -180,7 +174,7 @@ pub(super) fn rank(pod: &Pod) -> Rank {
 }
 
 /// When a pod was created, in seconds since 1970.
-pub(super) fn created(pod: &Pod) -> i64 {
+fn created(pod: &Pod) -> i64 {
     pod.metadata().creation_timestamp.map_or(0, |time| time.seconds)
 }
 
@@ -210,7 +204,7 @@ mod tests {
             for (number, pair) in pods.windows(2).take(1_500).enumerate() {
                 cursor.begin(&pair[0]);
                 if !is_slow(number) {
-                    cursor.finish(&pair[0], rank(&pair[1]), Some(created(&pair[1])));
+                    cursor.finish(&pair[0], rank(&pair[1]));
                 }
                 assert!(cursor.text().len() < 3_000);
             }
@@ -233,28 +227,13 @@ mod tests {
         let mut cursor = Cursor::new(&Key::new(Kind::Job, "a", "b"), "c");
         for pod in &mut pods {
             pod.metadata_mut().deletion_timestamp = ended;
-            cursor.finish(pod, (i64::MAX, 0), None);
+            cursor.finish(pod, (i64::MAX, 0));
             assert!(cursor.0.pods.len() <= OVERLAPPING_MAX);
         }
         for pod in &mut pods {
             pod.metadata_mut().creation_timestamp = ended;
             assert_ne!(cursor.is_done(pod), cursor.is_in_doubt(pod));
         }
-    }
-
-    #[test]
-    fn a_cursor_without_ranks_keeps_its_meaning() {
-        let pods = [0, 1, 2, 3].map(|number| pod(number, 1));
-        let done = PodPosition {
-            done_at: Some(1_002),
-            ..PodPosition::default()
-        };
-        let cursor = Cursor(JobCursor {
-            done_before: 1_002,
-            pods: [(id(&pods[1]), PodPosition::default()), (id(&pods[2]), done)].into(),
-            ..JobCursor::default()
-        });
-        assert_eq!(pods.map(|pod| cursor.is_done(&pod)), [true, false, true, false]);
     }
 
     #[test]

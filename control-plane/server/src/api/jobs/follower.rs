@@ -2,8 +2,8 @@
 //!
 //! | State of a pod | Kept in | Meaning | Next state |
 //! |---|---|---|---|
-//! | unscheduled | `tracked`, `unread` | It has no node, so it has no output yet | waiting when it gets a node, finishes or is deleted |
-//! | waiting | `tracked`, `unread`, `waiting` | Its output could be read, and it waits for a free reader | reading when [`WaitingPods`] says that it is next |
+//! | unscheduled | `tracked` | It has no node, so it has no output yet | waiting when it gets a node, finishes or is deleted |
+//! | waiting | `tracked`, `waiting` | Its output could be read, and it waits for a free reader | reading when [`WaitingPods`] says that it is next |
 //! | reading | `tracked`, `readers` | A [`PodOutput`] reads its output, and the follower sends that to the client | done when the reader returns |
 //! | done | `done` | The client has all its output, or was told of the gaps | None |
 //!
@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use super::cursor::{Cursor, created};
+use super::cursor::Cursor;
 use super::pod_output::{Piece, PodOutput, PodState};
 use super::waiting_pods::WaitingPods;
 use super::{deleted_pods, lookup};
@@ -56,7 +56,6 @@ pub(super) fn events(
         applied_version: created_at,
         tracked: BTreeMap::new(),
         waiting: WaitingPods::default(),
-        unread: BTreeSet::new(),
         done: BTreeSet::new(),
         readers: JoinSet::new(),
         sent_progress: None,
@@ -88,8 +87,6 @@ struct Follower {
     tracked: BTreeMap<String, watch::Sender<PodState>>,
     /// The waiting pods, in the order in which they get a reader.
     waiting: WaitingPods,
-    /// The creation time and uid of the unscheduled and the waiting pods. The cursor needs the oldest.
-    unread: BTreeSet<(i64, String)>,
     /// The uids of the pods that are done. The cursor may be in doubt about them once they are deleted.
     done: BTreeSet<String>,
     /// One task for each pod in the state reading. Each returns the uid of its pod.
@@ -253,8 +250,7 @@ impl Follower {
                 return;
             }
             None => {
-                self.tracked.insert(uid.clone(), watch::Sender::new(state));
-                self.unread.insert((created(&pod), uid));
+                self.tracked.insert(uid, watch::Sender::new(state));
                 false
             }
         };
@@ -277,7 +273,6 @@ impl Follower {
             && let Some(state) = self.tracked.get(&uid)
         {
             let pod = Arc::clone(&state.borrow().pod);
-            self.unread.remove(&(created(&pod), uid.clone()));
             let start = self.cursor.begin(&pod);
             let output = PodOutput {
                 operations: self.operations.clone(),
@@ -295,8 +290,7 @@ impl Follower {
         };
         self.done.insert(uid.to_owned());
         let next = self.waiting.lowest_rank(state_time);
-        let oldest = self.unread.first().map(|(created, _)| *created);
-        self.cursor.finish(&state.borrow().pod, next, oldest);
+        self.cursor.finish(&state.borrow().pod, next);
     }
 
     async fn send_progress(&mut self, snapshot: &Snapshot) {

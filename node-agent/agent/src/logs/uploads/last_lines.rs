@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::StreamExt as _;
 use tokio_util::time::DelayQueue;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use super::pending::PendingUploads;
 use super::whole_output::{self, WholeOutputUploads};
@@ -243,8 +243,6 @@ impl<R: Runtime> LastLinesUploader<R> {
         let kept = client.keep(KeepTailsRequest { tails, local: false });
         match self.traffic.timeout(ANSWER_MAX, kept).await {
             Ok(Ok(answer)) => Ok(answer.into_inner().wanted),
-            // A retry cannot help, and the removal of the pod waits for this upload.
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(Vec::new()),
             Ok(Err(status)) => Err(status),
             Err(_) => {
                 self.client = None;

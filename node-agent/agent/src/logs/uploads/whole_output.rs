@@ -178,7 +178,7 @@ pub(crate) fn request(tail: &Tail) -> LogRequest {
 
 /// Whether retrying is useless after such an error.
 fn is_hopeless(code: Code, tried_for: Duration) -> bool {
-    matches!(code, Code::InvalidArgument | Code::Unimplemented) || tried_for > RETRY_MAX
+    code == Code::InvalidArgument || tried_for > RETRY_MAX
 }
 
 #[cfg(test)]
@@ -191,7 +191,7 @@ mod tests {
         for code in [Code::Unavailable, Code::DeadlineExceeded, Code::Internal] {
             assert!(!is_hopeless(code, soon), "{code:?}");
         }
-        assert!(is_hopeless(Code::Unimplemented, soon));
+        assert!(is_hopeless(Code::InvalidArgument, soon));
         assert!(is_hopeless(Code::Unavailable, RETRY_MAX + soon));
     }
 }

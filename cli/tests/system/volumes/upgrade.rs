@@ -60,13 +60,14 @@ fn scheduled_backups_are_converted_and_old_snapshots_restore() {
     ));
     files::check(cluster, &later);
     laptop.says(
-        &format!("/run/old volume backup {CLAIM} --schedule @yearly"),
-        "reading part",
+        &format!("/run/old volume backup {CLAIM} --schedule @yearly || true"),
+        "upgrade `bosun`",
     );
+    cluster.back_up();
     cluster.bosun(&format!(
         "get cronjob {CLAIM}-backup -o yaml | grep -e --keep-last=50"
     ));
-    // The first backup, a scheduled one, and that of the old client.
+    // The first backup, a scheduled one, and the last one.
     assert!(snapshot_count(cluster, CLAIM) >= 3);
 
     // The old release has made this backup, and the move after it.

@@ -41,7 +41,7 @@ pub(crate) use identification::remove_checked_headers;
 use identification::{identify, original_caller};
 pub(crate) use route_authorization::is_decided_by_path;
 use route_authorization::{check_route, is_for_everybody, is_for_known_callers};
-use rules::{BlockReason, check_request, is_from_pod, is_grpc};
+use rules::{BlockReason, check_release, check_request, is_from_pod, is_grpc};
 use unknown_clients::UnknownClients;
 pub(crate) use unknown_clients::{UNKNOWN_STREAMS_MAX, UnknownClient};
 
@@ -236,6 +236,7 @@ impl Authenticator {
     fn check(&self, peer: &Peer, request: &mut Request<Body>) -> Result<Caller, BlockReason> {
         let is_known = |name: &str| self.names.has(name, peer.encryption);
         check_request(peer, request, is_known, &self.allowed_origins)?;
+        check_release(request)?;
         if is_from_pod(peer) {
             return self.check_pod(peer, request);
         }

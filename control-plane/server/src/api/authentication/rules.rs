@@ -11,6 +11,7 @@ use std::net::IpAddr;
 
 use bosun_core::access::TokenError;
 use bosun_host::{Encryption, KeyDigest, POD_SOURCE, Peer, PeerIdentity};
+use bosun_proto::minimum_version::{RELEASE_MIN, is_supported_release};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Version, header};
 
 use super::bearer_token::bearer_token;
@@ -148,6 +149,11 @@ pub(super) enum BlockReason {
          the older of the two servers"
     )]
     UnknownCaller(HeaderValue),
+    /// One of Bosun's own programs of this release has sent it, and could misread the answer or store an outdated object.
+    #[error(
+        "refused a client of Bosun {0}: the servers need {RELEASE_MIN} or newer; upgrade `bosun` or the library on that machine"
+    )]
+    OldClient(String),
 }
 
 impl BlockReason {
@@ -171,6 +177,7 @@ impl BlockReason {
             | Self::TokenInPlainText
             | Self::SessionEnded
             | Self::CallOfBrowser
+            | Self::OldClient(_)
             | Self::UnknownCaller(_) => "",
         }
     }
@@ -180,6 +187,22 @@ impl BlockReason {
 /// connections of the agent's user.
 pub(super) fn is_from_pod(peer: &Peer) -> bool {
     peer.address.ip().to_canonical() == POD_SOURCE
+}
+
+/// Refuses Bosun's own clients before [`RELEASE_MIN`]. Agents and servers get their refusals when they join or write.
+pub(super) fn check_release<B>(request: &Request<B>) -> Result<(), BlockReason> {
+    let user_agent = text(request.headers(), header::USER_AGENT.as_str());
+    let path = request.uri().path();
+    let is_for_clients = path.starts_with("/bosun.api.") || !path.starts_with("/bosun.");
+    match user_agent
+        .strip_prefix("bosun/")
+        .and_then(|rest| rest.split(' ').next())
+    {
+        Some(release) if is_for_clients && !is_supported_release(release) => {
+            Err(BlockReason::OldClient(release.to_owned()))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Checks the headers of a request from `peer`. `is_known` says whether a name, in lower case and without a port,

@@ -260,3 +260,22 @@ fn an_allowed_origin_counts_only_exactly_and_lifts_no_other_check() {
         assert_eq!(check("127.0.0.1", REST, headers) == "ok", is_allowed, "{headers}");
     }
 }
+
+#[test]
+fn only_old_clients_of_bosun_are_refused_for_their_release() {
+    let current = format!("bosun/{RELEASE_MIN} tonic/0.14.2");
+    for (target, user_agent, is_refused) in [
+        (GRPC, "bosun/0.5.0 tonic/0.14.2", true),
+        (REST, "bosun/0.5.0", true),
+        (GRPC, current.as_str(), false),
+        (GRPC, "grpc-python/0.1.0", false),
+        ("/bosun.node.v1.NodeAgents/Join", "bosun/0.5.0", false),
+    ] {
+        let request = Request::post(target)
+            .header("user-agent", user_agent)
+            .body(())
+            .unwrap();
+        let expected = is_refused.then(|| BlockReason::OldClient("0.5.0".into()));
+        assert_eq!(check_release(&request).err(), expected, "{target} {user_agent}");
+    }
+}

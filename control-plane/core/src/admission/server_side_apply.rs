@@ -43,7 +43,8 @@ pub fn applied_object(
     now: Time,
 ) -> Result<Object, Refusal> {
     let ServerSideApply { key, manager, .. } = *request;
-    let document = addressed(key, request.document)?;
+    let mut document = addressed(key, request.document)?;
+    crate::reserved_names::drop_requests(key.kind, &mut document);
     let stored = snapshot.get(key);
     let model = custom::model(snapshot, key, document["apiVersion"].as_str().unwrap_or_default())?;
     let mut object = managed_fields::applied(model, stored, &document, manager, request.force, now)?;

@@ -13,6 +13,8 @@ use crate::field_error::{FieldError, FieldErrorKind};
 use crate::validation::check::Check;
 use crate::validation::names;
 
+/// The annotation with the manifest that was last applied. Source: Kubernetes.
+pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The most that the keys and values of all annotations of an object may hold together, in bytes.
 const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;
 /// The finalizer of a foreground deletion: the object is removed after its dependents.

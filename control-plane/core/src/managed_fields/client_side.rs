@@ -1,7 +1,7 @@
 //! Client-side apply, and how server-side apply takes over from it.
 //!
-//! `kubectl apply` merges in the client, and so does `bosun apply` when the server is too old for server-side apply. Both keep the
-//! manifest they applied last in an annotation, and remove what it had and a new one lacks. `bosun apply` by server-side apply
+//! `kubectl apply` merges in the client. It keeps the manifest that it applied last in an annotation, and removes what that
+//! manifest had and a new one lacks. `bosun apply` by server-side apply
 //! counts these fields as its own, so that it removes them, too.
 
 use bosun_proto::Object;
@@ -11,9 +11,8 @@ use super::difference::Difference;
 use super::field_set::FieldSet;
 use super::managers::{Operation, Share};
 use super::{FieldManager, Model, managed_part, string_data};
+pub(crate) use crate::kinds::metadata::LAST_APPLIED;
 
-/// The annotation with the manifest that was last applied. Source: Kubernetes.
-pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The manager of the fields that an object had before its first apply, if it had no managers. Source: Kubernetes.
 pub(super) const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 /// The manager name of client-side `kubectl apply`.

@@ -9,8 +9,10 @@ use std::collections::BTreeMap;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Kind, Object};
+use serde_json::Value;
 
 pub use self::table::NAMES;
+use crate::kinds::metadata::LAST_APPLIED;
 use crate::kinds::volume_holder;
 
 const PREFIX: &str = "bosun.dev/";
@@ -54,6 +56,8 @@ pub enum Writer {
     Users,
     /// Clients and servers. The name is in nobody's manifest, so only a request that is based on the stored object removes it.
     Commands,
+    /// Clients, by a patch or an edit, and servers. The value asks for work once, so a manifest that has it is an outdated export.
+    Requests,
     /// Clients may set and change the value. Only the servers remove it.
     Administrators,
     /// The client that creates the object, and later only the servers.
@@ -71,7 +75,7 @@ pub enum Writer {
 /// Removes the records of servers and agents from a client's new object, so that the output of `get -o yaml` can be created again.
 pub(crate) fn drop_records(object: &mut Object) {
     let forged: Vec<_> = keys_of(object)
-        .filter(|(row, _)| matches!(row.writer, Writer::Servers | Writer::Agents))
+        .filter(|(row, _)| matches!(row.writer, Writer::Requests | Writer::Servers | Writer::Agents))
         .map(|(row, key)| (row, key.clone()))
         .collect();
     for (row, key) in forged {
@@ -117,6 +121,7 @@ fn forbidden_changes(stored: &Object, sent: &Object) -> BTreeMap<String, &'stati
             && match row.writer {
                 Writer::Users | Writer::Confinement => false,
                 Writer::Commands => value.is_none() && is_manifest(sent),
+                Writer::Requests => is_manifest(sent) || is_applied_by_client(stored, sent, key),
                 Writer::Administrators => value.is_none(),
                 Writer::Creator | Writer::Admission | Writer::Servers | Writer::Agents => {
                     *key != volume_holder::ANNOTATION || !volume_holder::is_given_up(stored, sent)
@@ -131,6 +136,26 @@ fn forbidden_changes(stored: &Object, sent: &Object) -> BTreeMap<String, &'stati
 /// version to a manifest. The result of a patch, an apply or an edit also has the uid.
 fn is_manifest(sent: &Object) -> bool {
     sent.metadata().uid.is_empty() || sent.metadata().resource_version.is_empty()
+}
+
+/// Whether `kubectl apply` has changed an annotation. It sends a patch, and records its manifest in the object.
+fn is_applied_by_client(stored: &Object, sent: &Object, key: &str) -> bool {
+    let in_manifest = |object: &Object| {
+        let manifest: Value = serde_json::from_str(object.metadata().annotations.get(LAST_APPLIED)?).ok()?;
+        Some(manifest["metadata"]["annotations"][key].as_str()?.to_owned())
+    };
+    match sent.metadata().annotations.get(key) {
+        Some(value) => in_manifest(sent).as_ref() == Some(value),
+        None => in_manifest(stored).is_some() && in_manifest(sent).is_none(),
+    }
+}
+
+/// Removes the names of [`Writer::Requests`] from a manifest for server-side apply, so that its manager never owns them.
+pub(crate) fn drop_requests(kind: Kind, manifest: &mut Value) {
+    if let Some(Value::Object(annotations)) = manifest.pointer_mut("/metadata/annotations") {
+        let is_here = |place| matches!(place, Place::Annotation(kinds) if kinds.contains(&kind));
+        annotations.retain(|key, _| find(key, is_here).is_none_or(|row| row.writer != Writer::Requests));
+    }
 }
 
 /// The annotations and labels of an object that have a row.

@@ -9,7 +9,7 @@ use bosun_proto::Kind::{
 use super::Place::{self, Annotation, Condition, Feature, Finalizer, Label, Other, Setting};
 use super::ReservedName;
 use super::Writer::{
-    self, Administrators, Admission, Agents, Commands, Confinement, Creator, Servers, Users,
+    self, Administrators, Admission, Agents, Commands, Confinement, Creator, Requests, Servers, Users,
 };
 
 /// Every name has one row for each place in which it has a meaning of its own.
@@ -26,8 +26,8 @@ pub const NAMES: &[ReservedName] = &[
     row("bosun.dev/backup-of", CRON_JOB, Users, "The claim that the CronJob backs up"),
     row("bosun.dev/crontab", Label(CronJob), Users, "What the names of an imported crontab begin with"),
     row("bosun.dev/crontab-source", CRON_JOB, Users, "The machine and the file from which the CronJob was imported"),
-    row("bosun.dev/trigger", CRON_JOB, Commands, "The runs that `bosun trigger` has queued. The controller removes each as it starts"),
-    row("bosun.dev/trigger-parameters", CRON_JOB, Commands, "The parameters of the queued runs"),
+    row("bosun.dev/trigger", CRON_JOB, Requests, "The runs that `bosun trigger` has queued. The controller removes each as it starts"),
+    row("bosun.dev/trigger-parameters", CRON_JOB, Requests, "The parameters of the queued runs"),
     row("bosun.dev/schedule-since", CRON_JOB, Servers, "The schedule, and the time up to which its due times are handled"),
     row("bosun.dev/schedule-resumes", CRON_JOB, Servers, "From when the schedule disregards stored times that are in the future"),
     row("bosun.dev/queued", CRON_JOB, Servers, "The due times that wait for an active run"),
@@ -68,7 +68,6 @@ pub const NAMES: &[ReservedName] = &[
     row("bosun.dev/eviction-grace-seconds", POD, Servers, "The grace period of an eviction that waits for the pod's replacement"),
     row("bosun.dev/job-history", Finalizer(Pod), Servers, "Keeps a failed pod for as long as its Job needs it"),
     row("bosun.dev/FromImage", Condition(&[Pod]), Agents, "Whether the pod runs from its images, on a `mixed` or `builtin` node"),
-    row("bosun.dev/FieldsEnforced", Condition(&[Pod]), Agents, "The pod was started with its `hostAliases`, `dnsConfig`, disk limits and similar fields in force"),
     row("bosun.dev/Paused", Condition(&[Pod]), Agents, "When the pod was paused, because its node was cut off"),
     row("bosun.dev/NeedsIsolation", Other("A pod's conditions, as sent to its agent"), Servers, "The pod must not run as a host process"),
     row("bosun.dev/NoRuntimeHandler", Other("A pod's conditions, as sent to its agent"), Servers, "Why the node cannot run the pod as its RuntimeClass asks"),

@@ -179,14 +179,13 @@ fn a_setting_is_a_users_own_name_in_another_namespace() {
 fn a_manifest_erases_nothing_that_a_command_has_written() {
     for row in rows_of(&[Writer::Commands, Writer::Administrators]) {
         let value = match row.name {
-            "bosun.dev/trigger" => "2026-01-01T00:00:00Z",
             "bosun.dev/priority-scope" => "cluster",
             "bosun.dev/stop" => "true",
             "bosun.dev/maintenance" | "bosun.dev/cluster-maintenance" => {
                 r#"{"until":"2026-01-02T00:00:00Z","reason":"a"}"#
             }
-            // Unused parameters are dropped, and the next test has used ones. A claim refuses the removal of `replaces`.
-            "bosun.dev/trigger-parameters" | "bosun.dev/replaces" => continue,
+            // A claim refuses its removal.
+            "bosun.dev/replaces" => continue,
             _ => "1",
         };
         let Some((empty, mut case)) = Case::new(row, None).zip(Case::new(row, Some(value))) else {
@@ -204,14 +203,57 @@ fn a_manifest_erases_nothing_that_a_command_has_written() {
 }
 
 #[test]
-fn a_manifest_keeps_a_backfill_and_finalizers_but_not_the_users_own_names() {
-    let backfill = json!({
-        "bosun.dev/trigger": "2026-01-01T00:00:00Z",
-        "bosun.dev/trigger-parameters": r#"[{"runs":"2026-01-01T00:00:00Z","env":{"A":"b"}}]"#,
-    });
+fn no_manifest_changes_the_waiting_runs() {
+    const OLD: &str = "2026-01-01T00:00:00Z";
+    const NEW: &str = "2026-01-02T00:00:00Z";
+    let row = NAMES.iter().find(|row| row.name == "bosun.dev/trigger").unwrap();
+    for stored in [None, Some(NEW)] {
+        let mut case = Case::new(row, stored).unwrap();
+        for sent in [None, Some(OLD)] {
+            for admitted in [case.replace(sent), case.apply(sent)] {
+                assert_eq!(case.value(&admitted).as_deref(), stored);
+            }
+            let patched = case.patch(sent, admission::update);
+            assert_eq!(case.value(&patched).as_deref(), sent);
+        }
+        // `kubectl apply` of an export, of the same again, and of a manifest without the annotation.
+        for sent in [Some(OLD), Some(OLD), None] {
+            let applied = case.with(case.manifest.clone(), sent).to_string();
+            let annotations =
+                json!({row.name: sent, "kubectl.kubernetes.io/last-applied-configuration": applied});
+            let patch = json!({"metadata": {"annotations": annotations}});
+            case.fixture
+                .try_patch(&case.stored().key(), &patch, admission::update)
+                .unwrap();
+            let stored_now = case.stored();
+            assert_eq!(
+                stored_now
+                    .metadata()
+                    .annotations
+                    .get(row.name)
+                    .map(String::as_str),
+                stored
+            );
+        }
+        let mut export = case.with(case.manifest.clone(), Some(OLD));
+        export["metadata"]["name"] = "copy".into();
+        case.fixture.create(object(&export));
+        assert!(
+            !case
+                .fixture
+                .cron_job("copy")
+                .metadata
+                .unwrap()
+                .annotations
+                .contains_key(row.name)
+        );
+    }
+}
+
+#[test]
+fn a_manifest_keeps_finalizers_but_not_the_users_own_names() {
     let finalizers = json!(["bosun.dev/directory"]);
     for (kind, field, value, is_kept) in [
-        (Kind::CronJob, "annotations", backfill, true),
         (Kind::PersistentVolume, "finalizers", finalizers, true),
         (
             Kind::CronJob,
@@ -240,12 +282,12 @@ All names that Bosun gives a meaning to. It treats any other name, and one of th
 
 The writer of an annotation or a label decides what your requests can do to it. If you make a change that the writer does not allow,
 Bosun ignores that change with a warning, and stores the rest. So you can apply the output of `get -o yaml` again.
-But remove `bosun.dev/trigger` from an export that you keep: applying it later replaces the waiting runs with those of the export.
 
 | Writer | What your requests can do |
 |---|---|
 | Users | Everything |
 | Commands | Set and change the value. A patch or an edit can remove it, but `replace` with a manifest that has no `uid` keeps it |
+| Requests | Set, change and remove the value with a patch or an edit. `create`, `apply` and `replace` ignore the value of a manifest |
 | Administrators | Set and change the value, but not remove it |
 | Creator | Set the value in a new object |
 | Confinement | Remove the mark, if you have [full control](access.md#callers-without-full-control) |

@@ -15,7 +15,6 @@ use super::manifests::object;
 use super::operator::Operator;
 use crate::dice::Dice;
 use crate::rare_paths::RarePath;
-use crate::settings::TRIGGERED_TIME;
 use crate::world::{STEP, elapsed};
 
 pub(crate) const NAMESPACE: &str = "branches";
@@ -30,12 +29,12 @@ pub(super) async fn run_branches(operator: &Operator) {
     // The first step comes last, so that the run has all steps.
     for index in (0..4 + dice.index(3)).rev() {
         let earlier = earlier_steps(&dice, index);
-        let mut step = step(&dice, &name(index), &earlier);
-        if index == 0 {
-            step["metadata"]["annotations"] = json!({"bosun.dev/trigger": format!("{TRIGGERED_TIME}/extra")});
-        }
+        let step = step(&dice, &name(index), &earlier);
         operator.evidence.notes().steps.insert(name(index), earlier);
-        operator.create(&object(step)).await;
+        let step = operator.create(&object(step)).await;
+        if index == 0 {
+            super::pipeline::trigger(operator, &step).await;
+        }
     }
     if dice.one_in(3) {
         let jobs = jobs_once(operator, |_| true).await;

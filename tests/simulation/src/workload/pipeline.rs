@@ -30,9 +30,9 @@ pub(super) async fn run_pipeline(operator: &Operator) {
     for later in &waiting {
         operator.create(later).await;
     }
-    let options =
-        json!({"bosun.dev/catch-up": "all", "bosun.dev/trigger": format!("{TRIGGERED_TIME}/extra")});
+    let options = json!({"bosun.dev/catch-up": "all"});
     let first = operator.create(&step(first, &options, &json!({}))).await;
+    trigger(operator, &first).await;
     for later in &waiting {
         patch_spec(operator, later, &json!({"suspend": false})).await;
     }
@@ -63,6 +63,17 @@ async fn wait_for_catch_up(operator: &Operator, key: &Key) {
         }
         sleep(LOOK).await;
     }
+}
+
+/// Asks for the additional run of a pipeline.
+pub(super) async fn trigger(operator: &Operator, first_step: &Object) {
+    let annotations = json!({"bosun.dev/trigger": format!("{TRIGGERED_TIME}/extra")});
+    operator
+        .merge(
+            &first_step.key(),
+            &json!({"metadata": {"annotations": annotations}}),
+        )
+        .await;
 }
 
 async fn patch_spec(operator: &Operator, step: &Object, spec: &Value) {

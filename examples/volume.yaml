@@ -1,7 +1,7 @@
 # Data that outlives its pods: a PersistentVolumeClaim, and a ReplicaSet whose pod counts how often it was started.
 #
 # Watch for: after `bosun delete pods -l app=counter`, `bosun logs rs/counter` shows a higher number, because the next pod runs on the
-# same node and finds the same file. `bosun get pvc` shows which volume the claim has. Deleting the claim deletes the data.
+# same node and finds the same file. `bosun get pvc` shows which volume the claim has. Deleting the claim puts the data into the bin.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -111,7 +111,8 @@ pub(crate) fn render_api(error: &ApiError) -> String {
 /// What to do if no server answers at these addresses.
 fn way_out(addresses: &[String]) -> &'static str {
     if addresses.iter().all(|address| is_loopback(address)) {
-        "Is it running? `bosun up` starts a cluster on this machine, and `bosun login` accepts an invitation to another; --server HOST:PORT \
+        "Is it running? On a machine of a cluster, `journalctl -u bosun-server` says why not, and a `bosun cluster` command that was \
+         interrupted has to be repeated. Elsewhere, `bosun up` starts a cluster on this machine, and `bosun login` accepts an invitation to another; --server HOST:PORT \
          (or BOSUN_SERVER) or --context NAME chooses one."
     } else {
         "Is it running, and can this machine reach it? --server HOST:PORT (or BOSUN_SERVER) or --context NAME chooses another."

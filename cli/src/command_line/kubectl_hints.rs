@@ -111,11 +111,6 @@ const OPTIONS: &[(&str, &str, &str)] = &[
         "manifests are always checked; leave it out",
     ),
     (
-        "delete",
-        "--dry-run",
-        "`bosun get` with the same words shows what would be deleted",
-    ),
-    (
         "get",
         "--chunk-size",
         "large lists are read in parts anyway; leave it out",

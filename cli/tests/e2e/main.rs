@@ -49,6 +49,7 @@ mod stateful_sets;
 mod supervisor;
 mod traces;
 mod volume_backups;
+mod volume_bin;
 
 #[path = "../support/mod.rs"]
 mod support;

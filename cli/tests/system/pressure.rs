@@ -151,3 +151,28 @@ fn a_pod_that_exceeds_a_limit_of_disk_space_is_evicted() {
     }
     assert_eq!(cluster.get("pod/modest")["status"]["phase"], "Running");
 }
+
+#[test]
+fn a_filling_disk_empties_the_bin_as_far_as_needed_before_it_evicts() {
+    let node = SmallNode::start();
+    for name in ["older", "newer"] {
+        let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "20Mi"}}});
+        node.cluster.apply(json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}));
+        let mut writer = pod(name, "dd if=/dev/zero of=/volume/file bs=1M count=15");
+        writer["spec"]["restartPolicy"] = json!("Never");
+        writer["spec"]["containers"][0]["image"] = json!("busybox");
+        writer["spec"]["volumes"] = json!([{"name": "v", "persistentVolumeClaim": {"claimName": name}}]);
+        writer["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "v", "mountPath": "/volume"}]);
+        node.cluster.apply(writer);
+        node.cluster
+            .wait_field(&format!("pod/{name}"), ".status.phase", "Succeeded");
+        node.cluster.ok(&format!("delete pod/{name} pvc/{name}"));
+    }
+    node.run("greedy", "dd if=/dev/zero of=/volume/file bs=1M count=64");
+    node.wait_until_shown("events -A", "erases the deleted claim default/older");
+    spin("the shortage ends", || {
+        !node.cluster.ok("volume bin").contains("older")
+    });
+    node.cluster.ok("volume undelete newer");
+    assert_eq!(node.cluster.get("pod/greedy")["status"]["phase"], "Running");
+}

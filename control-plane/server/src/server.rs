@@ -100,7 +100,9 @@ impl Server {
         let listener = listen(config.listen, &host).await?;
         let address = listener.address();
         let advertised = config.advertised(address).map_err(ServerError::Config)?;
-        restore(&config, &host, &data_directory, &advertised).await?;
+        let restored =
+            restore::restore_if_requested(&config, &host, &data_directory, &advertised, Some(&listener));
+        restored.await.map_err(ServerError::Cluster)?;
         let keyring = load_keyring(&config, &host, &advertised).await?;
         let data_keys = ServerDataKeys::new(&host, &config.data_directory, keyring.as_ref());
         let authenticator = Authenticator::new(&config, &advertised);
@@ -251,16 +253,6 @@ async fn listen(address: SocketAddr, host: &Host) -> Result<Arc<dyn Listener>, S
     let listener = host.network.listen(address).await;
     let listener = listener.map_err(|source| ServerError::Listen { address, source })?;
     Ok(listener.into())
-}
-
-async fn restore(
-    config: &Config,
-    host: &Host,
-    directory: &DataDirectory,
-    advertised: &str,
-) -> Result<(), ServerError> {
-    let restored = restore::restore_if_requested(config, host, directory, advertised).await;
-    restored.map_err(ServerError::Cluster)
 }
 
 /// The keyring, if this server has one. Refuses to serve other machines without encryption, unless that was requested.

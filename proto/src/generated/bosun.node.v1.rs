@@ -1233,6 +1233,9 @@ pub struct ClaimedVolume {
     /// Why no container may start with the volume now, for people. Then volume is absent.
     #[prost(string, tag = "24")]
     pub obstacle: ::prost::alloc::string::String,
+    /// The claim is about to get another volume. For the label.
+    #[prost(bool, tag = "25")]
+    pub is_leaving: bool,
 }
 impl ::prost::Name for ClaimedVolume {
     const NAME: &'static str = "ClaimedVolume";
@@ -1299,6 +1302,9 @@ pub struct VolumeRemoval {
     /// The agent keeps a directory whose label has a higher generation.
     #[prost(uint64, optional, tag = "4")]
     pub generation: ::core::option::Option<u64>,
+    /// The directory was in the bin.
+    #[prost(bool, tag = "5")]
+    pub is_from_bin: bool,
 }
 impl ::prost::Name for VolumeRemoval {
     const NAME: &'static str = "VolumeRemoval";
@@ -1334,6 +1340,15 @@ pub struct VolumeDirectory {
     /// False for a directory without a label, whose generation is estimated.
     #[prost(bool, tag = "8")]
     pub has_label: bool,
+    /// When the label was last written, in seconds since 1970. 0 if that is unknown.
+    #[prost(uint64, tag = "9")]
+    pub label_seconds: u64,
+    /// The claim was about to get another volume when a pod last used this one.
+    #[prost(bool, tag = "10")]
+    pub is_leaving: bool,
+    /// A container of the claim has been running with the directory since before this session.
+    #[prost(bool, tag = "11")]
+    pub is_in_use: bool,
 }
 impl ::prost::Name for VolumeDirectory {
     const NAME: &'static str = "VolumeDirectory";
@@ -1891,9 +1906,12 @@ pub struct ReportRequest {
     pub csi_drivers: ::core::option::Option<CsiDrivers>,
     #[prost(message, repeated, tag = "13")]
     pub expanded_volumes: ::prost::alloc::vec::Vec<VolumeExpansion>,
-    /// All directories of the node, once in each session, and no later than surplus_stopped.
+    /// All directories of the node: in each session no later than surplus_stopped, and then every minute.
     #[prost(message, repeated, tag = "14")]
     pub directories: ::prost::alloc::vec::Vec<VolumeDirectory>,
+    /// The node's disk is short now, so the servers are to erase the oldest volume in its bin.
+    #[prost(bool, tag = "15")]
+    pub needs_disk_space: bool,
 }
 impl ::prost::Name for ReportRequest {
     const NAME: &'static str = "ReportRequest";
@@ -3560,6 +3578,9 @@ pub struct ChangeNodeRequest {
     pub force: bool,
     #[prost(bool, tag = "6")]
     pub delete_emptydir_data: bool,
+    /// For CHANGE_REPLACE: the volumes whose directories the machine has. They need no restore.
+    #[prost(string, repeated, tag = "7")]
+    pub volume_directories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Nested message and enum types in `ChangeNodeRequest`.
 pub mod change_node_request {

@@ -3914,6 +3914,8 @@ match field {
 "message" => self.message = ReadJson::read(value, unknown)?,
 "reason" => self.reason = ReadJson::read(value, unknown)?,
 "lastPhaseTransitionTime" => self.last_phase_transition_time = ReadJson::read(value, unknown)?,
+"deletedClaim" => self.deleted_claim = ReadJson::read(value, unknown)?,
+"generationBeforeRestore" => self.generation_before_restore = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -3923,6 +3925,8 @@ crate::json::write_entry(map, "phase", &self.phase)?;
 crate::json::write_entry(map, "message", &self.message)?;
 crate::json::write_entry(map, "reason", &self.reason)?;
 crate::json::write_entry(map, "lastPhaseTransitionTime", &self.last_phase_transition_time)?;
+crate::json::write_entry(map, "deletedClaim", &self.deleted_claim)?;
+crate::json::write_entry(map, "generationBeforeRestore", &self.generation_before_restore)?;
 Ok(())
 }
 }
@@ -3930,12 +3934,47 @@ crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::Persiste
 impl crate::times::Times for crate::generated::k8s::io::api::core::v1::PersistentVolumeStatus {
 fn drop_zero_times(&mut self) {
 crate::times::drop_zero_time(&mut self.last_phase_transition_time);
+self.deleted_claim.drop_zero_times();
 }
 fn has_finer_times(&self) -> bool {
 false || crate::times::is_finer(self.last_phase_transition_time)
+|| self.deleted_claim.has_finer_times()
 }
 fn cut_times(&mut self) {
 crate::times::cut(&mut self.last_phase_transition_time);
+self.deleted_claim.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::DeletedClaim {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"claim" => self.claim = ReadJson::read(value, unknown)?,
+"namespaceUid" => self.namespace_uid = ReadJson::read(value, unknown)?,
+"keptUntil" => self.kept_until = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "claim", &self.claim)?;
+crate::json::write_entry(map, "namespaceUid", &self.namespace_uid)?;
+crate::json::write_entry(map, "keptUntil", &self.kept_until)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::DeletedClaim);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::DeletedClaim {
+fn drop_zero_times(&mut self) {
+self.claim.drop_zero_times();
+crate::times::drop_zero_time(&mut self.kept_until);
+}
+fn has_finer_times(&self) -> bool {
+false || self.claim.has_finer_times()
+|| crate::times::is_finer(self.kept_until)
+}
+fn cut_times(&mut self) {
+self.claim.cut_times();
+crate::times::cut(&mut self.kept_until);
 }
 }
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PhotonPersistentDiskVolumeSource {

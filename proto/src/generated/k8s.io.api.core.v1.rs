@@ -3193,7 +3193,7 @@ impl ::prost::Name for PersistentVolumeSpec {
     }
 }
 /// Whether a claim has a volume.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeStatus {
     /// Available, Bound, or Released when the claim was deleted.
     #[prost(string, tag = "1")]
@@ -3207,6 +3207,12 @@ pub struct PersistentVolumeStatus {
     pub last_phase_transition_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+    /// The deleted claim whose data a local volume keeps. Bosun's own, with a number that Kubernetes will not need.
+    #[prost(message, optional, tag = "1000")]
+    pub deleted_claim: ::core::option::Option<DeletedClaim>,
+    /// The generation of a local volume before a restore of the cluster has raised it. Bosun's own.
+    #[prost(int64, optional, tag = "1001")]
+    pub generation_before_restore: ::core::option::Option<i64>,
 }
 impl ::prost::Name for PersistentVolumeStatus {
     const NAME: &'static str = "PersistentVolumeStatus";
@@ -3216,6 +3222,31 @@ impl ::prost::Name for PersistentVolumeStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.PersistentVolumeStatus".into()
+    }
+}
+/// What `bosun volume undelete` needs of a claim. Bosun's own.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeletedClaim {
+    /// The claim as its manifest may have it.
+    #[prost(message, optional, tag = "1")]
+    pub claim: ::core::option::Option<PersistentVolumeClaim>,
+    /// Only a claim in the namespace with this uid may take the data back.
+    #[prost(string, tag = "2")]
+    pub namespace_uid: ::prost::alloc::string::String,
+    /// When the data is erased. Absent if the volume was retained.
+    #[prost(message, optional, tag = "3")]
+    pub kept_until: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+}
+impl ::prost::Name for DeletedClaim {
+    const NAME: &'static str = "DeletedClaim";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.DeletedClaim".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.DeletedClaim".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

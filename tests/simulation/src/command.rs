@@ -22,6 +22,7 @@ Usage: bosun-simulation COMMAND
 
   sweep [--workers N]                           Run the fixed seeds, the regressions and the crowds
   search --minutes N [--first N] [--workers N]  Run new seeds, with all invariants
+  rollbacks --minutes N [...]                   The same, but only seeds with an old backup
   seed N                                        Print the shape and the faults of a seed, and run it
   rollback N                                    Run a seed in which the cluster goes back to an old backup
   case NAME                                     Run a regression or a crowd";
@@ -45,13 +46,18 @@ pub fn main(arguments: &[String]) -> ExitCode {
 fn has_passed(words: &[&str]) -> Result<bool, String> {
     match words {
         ["sweep", rest @ ..] => Ok(sweep(workers(&options(rest, &["--workers"])?))),
-        ["search", rest @ ..] => {
+        [command @ ("search" | "rollbacks"), rest @ ..] => {
             let options = options(rest, &["--minutes", "--first", "--workers"])?;
             let minutes = options.get("--minutes").ok_or("search needs --minutes")?;
             let random = || Host::system().entropy.next_u64() % SEED_MAX;
             let first = options.get("--first").copied().unwrap_or_else(random);
             let time = Duration::from_secs(minutes.saturating_mul(60));
-            Ok(search(first, time, workers(&options)))
+            let cases: &[fn(u64) -> Case] = if *command == "search" {
+                &[Case::Seed, Case::Rollback]
+            } else {
+                &[Case::Rollback]
+            };
+            Ok(search(cases, first, time, workers(&options)))
         }
         ["seed", seed] => Ok(replay(Case::Seed(number(seed)?))),
         ["rollback", seed] => Ok(replay(Case::Rollback(number(seed)?))),

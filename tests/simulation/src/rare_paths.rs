@@ -57,8 +57,14 @@ pub(crate) enum RollbackPath {
     /// The node with the old volume was off when a restore of the claim began.
     DeadAtSwap,
     DeadAtRestore,
-    /// The person has gone on without the node that had the last rows.
-    Diverged,
+    /// The person has gone on although a node or a label gave reason for doubt.
+    Doubted,
+    /// The backup is from a line of history that an earlier restore has left.
+    OtherLine,
+    /// The backup lacks a node.
+    UnknownNode,
+    /// The claim was deleted in use, and replaced by one with another uid.
+    Rescued,
     /// The person has undone a command that a backup had brought back.
     Aborted,
     Repeated,
@@ -68,11 +74,14 @@ pub(crate) enum RollbackPath {
 }
 
 impl RollbackPath {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 12] = [
         Self::InterruptedCommand,
         Self::DeadAtSwap,
         Self::DeadAtRestore,
-        Self::Diverged,
+        Self::Doubted,
+        Self::OtherLine,
+        Self::UnknownNode,
+        Self::Rescued,
         Self::Aborted,
         Self::Repeated,
         Self::Adopted,

@@ -33,12 +33,12 @@ pub(crate) fn sweep(workers: usize) -> bool {
     tally.conclude()
 }
 
-/// Runs the seeds from `first` on, and begins none after `time`. True if they break no invariant.
-pub(crate) fn search(first: u64, time: Duration, workers: usize) -> bool {
+/// Runs these cases of the seeds from `first` on, and begins none after `time`. True if they break no invariant.
+pub(crate) fn search(cases: &[fn(u64) -> Case], first: u64, time: Duration, workers: usize) -> bool {
     println!("searching from seed {first}");
     let begun = Instant::now();
     let seeds = (first..=u64::MAX).take_while(|_| begun.elapsed() < time);
-    let cases = seeds.flat_map(|seed| [Case::Seed(seed), Case::Rollback(seed)]);
+    let cases = seeds.flat_map(|seed| cases.iter().map(move |case| case(seed)));
     let tally = run_all(cases, workers);
     for (invariant, cases) in &tally.broken_by {
         println!("broken: {invariant} ({})", cases.join(", "));

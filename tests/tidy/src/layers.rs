@@ -91,6 +91,7 @@ const CONTROLLERS: Layers = &[
     ],
     &[
         "attach_detach",
+        "backup_secrets",
         "cron_job",
         "disruption_budget",
         "endpoints",
@@ -107,6 +108,7 @@ const CONTROLLERS: Layers = &[
         "pod_changes",
         "pod_cidr",
         "resource_quota",
+        "restored_claims",
         "spare_volumes",
         "ttl",
         "volume_holders",

@@ -1,5 +1,7 @@
 //! Owns `bosun delete`: by name, by file, by label; with the wait until what was deleted is really gone.
 
+use super::data_loss;
+use super::shared_options::DryRun;
 use super::slow_deletion::{explain, explained};
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render, render_api};
@@ -8,10 +10,11 @@ use crate::options::Selection;
 use crate::output::names::{kind_and_name, reference};
 use crate::output::terminal::print_line;
 use crate::target::{self, Target};
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use bosun_client::{ApiError, Client, DeletedItem, Query, Step};
-use bosun_proto::{Key, meta_v1};
+use bosun_proto::{Key, Object, meta_v1};
 use clap::{Args as ClapArgs, ValueEnum};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -60,6 +63,11 @@ pub struct Args {
     /// Remove pods at once, without waiting for their node to confirm that they ended
     #[arg(long, conflicts_with = "now")]
     force: bool,
+    #[command(flatten)]
+    dry_run: DryRun,
+    /// Do not ask on a terminal before deleting data that no bin keeps, or the Secret of a backup
+    #[arg(short, long)]
+    yes: bool,
     /// Succeed when there is nothing to delete
     #[arg(long)]
     ignore_not_found: bool,
@@ -95,6 +103,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
     let (what, refused) = what(context, &client, &args).await?;
     context.tell_refused(&refused);
+    if args.dry_run.on() || (!args.yes && data_loss::can_ask(context)) {
+        confirm(context, &client, &args, &what).await?;
+    }
     let done = match what {
         DeleteTarget::Named(keys) => delete_named(context, &client, &args, keys).await?,
         DeleteTarget::Chosen(queries) => delete_chosen(context, &client, &args, &queries).await?,
@@ -102,7 +113,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if done.found == 0 && !args.ignore_not_found {
         context.terminal.note("Nothing to delete.");
     }
-    if args.wait {
+    if args.wait && !args.dry_run.on() {
         wait(context, &client, done.endings, args.timeout).await?;
     }
     if done.failed || !refused.is_empty() {
@@ -110,6 +121,32 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     } else {
         Ok(())
     }
+}
+
+/// Warns of each loss that no bin prevents, and then asks the user. A dry run only warns.
+async fn confirm(context: &CommandContext, client: &Client, args: &Args, what: &DeleteTarget) -> Result<()> {
+    let mut keys = BTreeSet::new();
+    match what {
+        DeleteTarget::Named(named) => keys.extend(named.iter().cloned()),
+        DeleteTarget::Chosen(queries) => {
+            for query in queries
+                .iter()
+                .filter(|query| data_loss::KINDS.contains(&query.kind))
+            {
+                keys.extend(client.list(query).await?.items.iter().map(Object::key));
+            }
+        }
+    }
+    let losses = data_loss::of(client, &keys)
+        .await
+        .context("cannot check whether the deletion would cost data; --yes deletes without that check")?;
+    for loss in &losses {
+        context.terminal.warning(loss);
+    }
+    if !losses.is_empty() && !args.dry_run.on() {
+        data_loss::ask(context, "Delete anyway?")?;
+    }
+    Ok(())
 }
 
 /// What is to be deleted.
@@ -235,6 +272,7 @@ impl Args {
         meta_v1::DeleteOptions {
             grace_period_seconds: grace,
             propagation_policy: Some(policy.to_owned()),
+            dry_run: self.dry_run.on().then(|| "All".to_owned()).into_iter().collect(),
             ..Default::default()
         }
     }
@@ -245,7 +283,7 @@ impl Args {
         } else {
             let how = if self.force { "force deleted" } else { "deleted" };
             let (kind, name) = kind_and_name(key);
-            format!("{kind} \"{name}\" {how}")
+            format!("{kind} \"{name}\" {how}{}", self.dry_run.suffix())
         };
         Ok(print_line(&line)?)
     }

@@ -9,6 +9,7 @@ pub mod config;
 pub mod cordon;
 pub mod cp;
 pub mod create;
+mod data_loss;
 pub mod declare_off;
 pub mod delete;
 pub mod describe;

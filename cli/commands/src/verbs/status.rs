@@ -13,6 +13,7 @@ use bosun_core::kinds::node;
 use bosun_core::maintenance_window::MaintenanceWindow;
 use bosun_core::problems::servers::{ServerFacts, ServerProblem, ServerReport};
 use bosun_core::problems::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
+use bosun_core::volumes::VolumeBackups;
 use bosun_proto::api::NodeLossRequest;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::NETWORK_CONDITION;
@@ -25,6 +26,8 @@ use std::sync::Arc;
 
 /// The screen lists this many problems, and counts the others.
 const PROBLEMS_SHOWN: usize = 12;
+/// The same for claims without a backup.
+const CLAIMS_SHOWN: usize = 5;
 
 /// The arguments of `status`.
 #[derive(Debug, ClapArgs)]
@@ -48,6 +51,7 @@ struct Status {
     /// `None` without a leader, and for a person who may not list nodes.
     nodes: Option<Nodes>,
     daily_backups: Option<DailyBackups>,
+    volume_backups: Option<VolumeBackups>,
     maintenance_windows: Vec<MaintenanceWindow>,
     is_rehearsal: bool,
     /// Advice, which does not count as a problem. `None` if no server has computed it.
@@ -60,6 +64,7 @@ struct ProblemReport {
     items: Vec<Problem>,
     needing_attention: usize,
     daily_backups: Option<DailyBackups>,
+    volume_backups: Option<VolumeBackups>,
     #[serde(default)]
     maintenance_windows: Vec<MaintenanceWindow>,
     #[serde(default)]
@@ -128,6 +133,7 @@ async fn ask(client: &Client, namespace: Option<&str>) -> Result<Status> {
         servers: servers.servers,
         nodes,
         daily_backups: report.daily_backups,
+        volume_backups: report.volume_backups,
         maintenance_windows: report.maintenance_windows,
         is_rehearsal: report.is_rehearsal,
         node_loss,
@@ -225,9 +231,12 @@ impl Status {
         // A person without a role for the whole cluster is not told about its backups.
         if self.nodes.is_some() || self.daily_backups.is_some() {
             lines.push(format!(
-                "Backups:  {}",
+                "Backups:  {} (objects only, not the data of volumes)",
                 describe_backups(self.daily_backups.as_ref(), now)
             ));
+        }
+        if let Some(volumes) = self.volume_backups.as_ref().filter(|volumes| volumes.claims > 0) {
+            lines.push(format!("Volumes:  {}", describe_volumes(volumes, now)));
         }
         if let Some(report) = self
             .node_loss
@@ -336,4 +345,29 @@ fn describe_backups(backups: Option<&DailyBackups>, now: Time) -> String {
         .as_ref()
         .map(|failure| format!("; {}", one_line(failure)));
     format!("{last}, {place}{}", failure.unwrap_or_default())
+}
+
+fn describe_volumes(volumes: &VolumeBackups, now: Time) -> String {
+    let mut parts = vec![format!(
+        "{} of {} claims backed up",
+        volumes.backed_up, volumes.claims
+    )];
+    parts.extend(volumes.oldest_backup_time.map(|time| {
+        format!(
+            "the oldest backup {} ago",
+            age::short((now.seconds - time.seconds).max(0))
+        )
+    }));
+    let named = &volumes.without_backup[..volumes.without_backup.len().min(CLAIMS_SHOWN)];
+    if !named.is_empty() {
+        let more = match volumes.claims - volumes.backed_up - named.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        parts.push(format!(
+            "no backup of {}{more}; see `bosun volume backup --help`",
+            named.join(", ")
+        ));
+    }
+    parts.join("; ")
 }

@@ -28,7 +28,7 @@ pub(super) fn a_database_under_load_is_restored_with_right_sums(cluster: &Cluste
         cluster.bosun("volume backup data-postgres-0 --secret backups --keep last=2");
         cluster.bosun(&psql(END_LOAD));
         cluster.bosun(&psql("UPDATE pgbench_branches SET bbalance = bbalance + 1"));
-        cluster.bosun("volume restore data-postgres-0");
+        cluster.bosun("volume restore data-postgres-0 --force");
         cluster.delete_old_data();
         let restored = database::checked_transactions(cluster);
         assert!(
@@ -50,7 +50,7 @@ pub(super) fn a_mapped_file_is_restored_as_of_one_instant(cluster: &Cluster) {
         let before = counter();
         cluster.bosun("volume backup data-pages-0 --secret backups");
         let after = counter();
-        cluster.bosun("volume restore data-pages-0");
+        cluster.bosun("volume restore data-pages-0 --force");
         cluster.delete_old_data();
         let restored = number(&cluster.until_it_says("logs pages-0", "intact"));
         assert!(
@@ -128,7 +128,7 @@ pub(super) fn a_failed_backup_says_why_and_does_not_count(cluster: &Cluster) {
         .run(&format!("head -c 20M /dev/zero >{volumes}/other"));
     let output = cluster
         .laptop
-        .refuses("bosun volume restore data-good-0", "does not fit");
+        .refuses("bosun volume restore data-good-0 --force", "does not fit");
     assert!(output.contains("is unchanged"), "{output}");
 
     assert_eq!(snapshot_count(cluster, "--secret backups"), 1);

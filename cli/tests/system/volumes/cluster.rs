@@ -120,10 +120,10 @@ impl Cluster {
         self.bosun(&format!("apply -f - <\"$CHECKOUT/examples/postgresql/{file}\""));
     }
 
-    /// Deletes the claims that restores and moves have kept.
+    /// Deletes the claims that restores and moves have kept, and erases their data.
     #[track_caller]
     pub(super) fn delete_old_data(&self) {
-        self.bosun("delete $(bosun get pvc -o name | grep -F .old-)");
+        self.laptop.run("for old in $(bosun get pvc -o name | grep -F .old-); do bosun delete $old && bosun volume erase $old || exit; done");
     }
 
     /// The machine on whose loopback address the server listens.

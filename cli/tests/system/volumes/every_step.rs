@@ -46,7 +46,7 @@ fn check(steps: &[Step], arguments: impl Fn(&Cluster) -> String) {
         }
     }
     cluster.bosun(&format!("volume backup {CLAIM}"));
-    cluster.bosun(&format!("volume restore {CLAIM}"));
+    cluster.bosun(&format!("volume restore {CLAIM} --force"));
     assert_eq!(checked_transactions(cluster), acknowledged);
 }
 
@@ -80,7 +80,7 @@ fn of_a_restore() {
         ],
         |cluster| {
             cluster.bosun(&format!("volume backup {CLAIM}"));
-            format!("restore {CLAIM}")
+            format!("restore {CLAIM} --force")
         },
     );
 }

@@ -6,6 +6,7 @@ mod cluster;
 mod database;
 mod every_step;
 mod files;
+mod mistakes;
 mod recovery;
 mod rehearsal;
 mod repositories;

@@ -131,15 +131,18 @@ fn snapshots_know_their_origin() {
     laptop.says("bosun volume snapshots data-a-0", "(ancestor)");
     cluster.restore();
     cluster.bosun("delete statefulset/a pvc/data-a-0");
-    laptop.says(
+    let refusal = laptop.refuses(
         "bosun volume restore data-a-0",
-        "(other cluster) has a newer snapshot",
+        "(other cluster) has a snapshot with later data",
     );
+    let (_, of_ancestor) = refusal.split_once("or --snapshot ").unwrap();
+    cluster.bosun(&format!("volume restore data-a-0 --snapshot {of_ancestor:.8}"));
     cluster.bosun("get pvc -l chart=mine -o name | grep data-a-0");
     start_writers(cluster, &["a"]);
     cluster.bosun("exec a-0 -- sh -c 'test -s /data/file && test ! -e /data/rehearsal'");
-    laptop.run("$(bosun volume snapshots data-a-0 2>&1 | grep -m 1 -o 'bosun volume restic.*')");
-    assert_eq!(snapshot_count(cluster, "data-a-0"), 1);
+    // Each line has only one snapshot, which may be the only copy of its data.
+    let listed = laptop.says("bosun volume snapshots data-a-0", "(other cluster)");
+    assert!(!listed.contains("forget"), "{listed}");
 }
 
 #[test]
@@ -175,7 +178,7 @@ fn a_repository_gets_one_key_and_its_damage_fails_a_backup() {
     laptop.refuses("bosun volume backup data-a-0", "The repository is damaged");
     cluster.bosun("volume restic data-a-0 -- repair snapshots --forget");
     laptop.says("bosun volume snapshots data-b-0", " partial ");
-    laptop.refuses("bosun volume restore data-b-0", "is partial");
+    laptop.refuses("bosun volume restore data-b-0 --force", "is partial");
     cluster.bosun("volume restore check --from data-a-0");
     cluster.bosun("volume backup data-b-0");
 }

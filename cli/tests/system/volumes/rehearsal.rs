@@ -55,7 +55,10 @@ fn a_rehearsal_from_a_daily_backup_only_reads_the_repository() {
     );
     laptop.until("bosun wait --for condition=Ready node/copy");
     laptop.refuses("bosun volume backup data-a-0", "rehearsal");
-    laptop.says("bosun volume restore data-a-0", "Cannot lock the repository");
+    laptop.says(
+        "bosun volume restore data-a-0 --force",
+        "Cannot lock the repository",
+    );
     assert_eq!(laptop.until("bosun exec a-0 -- cat /data/file"), content);
     // The exit code depends on whether pods of other namespaces are waiting.
     laptop.says("bosun status || true", "this cluster is a rehearsal");

@@ -56,7 +56,7 @@ pub(super) fn a_member_with_a_quota_backs_up_restores_and_moves(cluster: &Cluste
         "{AS_MEMBER} volume backup data-files-0 --live --schedule @yearly"
     ));
     cluster.bosun("exec files-0 -- sh -c 'echo second >/data/private'");
-    laptop.run(&format!("{AS_MEMBER} volume restore data-files-0"));
+    laptop.run(&format!("{AS_MEMBER} volume restore data-files-0 --force"));
     has_first_data();
 
     cluster.bosun("uncordon node-2");
@@ -142,7 +142,7 @@ fn options_are_kept_and_the_commands_follow_the_claims_pod() {
     laptop.says("bosun describe pvc data", "Next backups: live");
     let volume = || cluster.bosun("get pvc data -o jsonpath={.spec.volumeName}");
     let earlier = volume();
-    let output = laptop.says("bosun volume restore data --user 999", "on node node-1");
+    let output = laptop.says("bosun volume restore data --user 999 --force", "on node node-1");
     assert!(output.contains("bosun delete pvc data.old-"), "{output}");
     assert!(!output.contains("cannot start"), "{output}");
     assert_ne!(volume(), earlier);

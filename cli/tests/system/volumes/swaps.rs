@@ -174,7 +174,7 @@ pub(super) fn a_killed_restore_is_repeated_or_undone(cluster: &Cluster) {
     ] {
         for next in [Next::Repeat, Next::Abort] {
             files::run(cluster, "date >newer; date >>link; rm -f symlink");
-            interrupt(cluster, step, next, &format!("restore {CLAIM}"), &written);
+            interrupt(cluster, step, next, &format!("restore {CLAIM} --force"), &written);
         }
     }
 }
@@ -206,7 +206,7 @@ pub(super) fn an_outage_of_the_server_leaves_no_pod_waiting(cluster: &Cluster) {
     let written = files::start_and_write(cluster);
     cluster.bosun(&format!("volume backup {CLAIM} --secret backups"));
     files::run(cluster, "date >newer");
-    let command = start_until(cluster, Step::FillerRuns, &format!("restore {CLAIM}"));
+    let command = start_until(cluster, Step::FillerRuns, &format!("restore {CLAIM} --force"));
     cluster.outage("node-1");
     finish(cluster, command).expect("the restore waits for the server");
     files::check(cluster, &written);

@@ -74,6 +74,6 @@ fn scheduled_backups_are_converted_and_old_snapshots_restore() {
     cluster.restore();
     cluster.bosun(&format!("volume adopt {CLAIM}"));
     files::check(cluster, &later);
-    cluster.bosun(&format!("volume restore {CLAIM} --snapshot {first}"));
+    cluster.bosun(&format!("volume restore {CLAIM} --snapshot {first} --force"));
     files::check(cluster, &written);
 }

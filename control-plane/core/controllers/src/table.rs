@@ -2,16 +2,17 @@
 
 use crate::controller::Controller;
 use crate::{
-    attach_detach, autoscaler, cron_job, daemon_set, deployment, disruption_budget, endpoints,
-    ephemeral_volumes, garbage_collection, images, job, load_balancer, namespace, node_lifecycle,
-    notifications, object_limit, persistent_volume, pod_cidr, replica_set, resource_quota, spare_volumes,
-    stateful_set, taint_eviction, ttl, volume_holders, volume_swap, webhook_backends,
+    attach_detach, autoscaler, backup_secrets, cron_job, daemon_set, deployment, disruption_budget,
+    endpoints, ephemeral_volumes, garbage_collection, images, job, load_balancer, namespace, node_lifecycle,
+    notifications, object_limit, persistent_volume, pod_cidr, replica_set, resource_quota, restored_claims,
+    spare_volumes, stateful_set, taint_eviction, ttl, volume_holders, volume_swap, webhook_backends,
 };
 
 /// All controllers.
 pub static CONTROLLERS: &[&dyn Controller] = &[
     &attach_detach::AttachDetachController,
     &autoscaler::AutoscalerController,
+    &backup_secrets::BackupSecretController,
     &cron_job::CronJobController,
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,
@@ -33,6 +34,7 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &replica_set::REPLICA_SETS,
     &replica_set::REPLICATION_CONTROLLERS,
     &resource_quota::ResourceQuotaController,
+    &restored_claims::RestoredClaimController,
     &spare_volumes::SpareVolumeController,
     &stateful_set::StatefulSetController,
     &taint_eviction::TaintEvictionController,

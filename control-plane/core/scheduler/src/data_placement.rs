@@ -2,6 +2,7 @@
 
 use bosun_core::kinds::{persistent_volume, persistent_volume_claim, pod};
 use bosun_core::state::{Command, Machine, NO_REQUEST, Snapshot, Write};
+use bosun_core::volumes::doubts;
 use bosun_core::volumes::provisioning::SELECTED_NODE;
 use bosun_proto::core_v1::{
     NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim, Pod, PodSpec,
@@ -80,6 +81,8 @@ fn without_data(snapshot: &Snapshot, claim: &Key, now: Time) -> Snapshot {
     };
     let mut unbound = stored.as_ref().clone();
     unbound.status = None;
+    // The copy brings its own data, so no unclaimed directory matters.
+    doubts::choose_empty(&mut unbound, now);
     // Its volume is reserved for this uid.
     unbound.metadata_mut().uid.clear();
     unbound.metadata_mut().annotations.remove(SELECTED_NODE);

@@ -36,8 +36,10 @@ pub(crate) struct PodRequirements<'a> {
     pub(crate) lacks_image: bool,
     /// A container names a LoadedImage, which only the built-in image runtime can use.
     pub(crate) has_loaded_image: bool,
-    /// It belongs to a DaemonSet, so it may run on cordoned nodes.
+    /// It belongs to a DaemonSet.
     pub(crate) is_daemon: bool,
+    /// It may start on cordoned nodes.
+    pub(crate) ignores_cordon: bool,
     /// Taints that it tolerates.
     pub(crate) tolerations: &'a [Toleration],
     /// Its priority; higher is more important.
@@ -89,6 +91,7 @@ impl<'a> PodRequirements<'a> {
             has_loaded_image: snapshot.count(Kind::LoadedImage) > 0
                 && loaded_image::keys_named_by(pod).any(|key| snapshot.get(&key).is_some()),
             is_daemon: snapshot.controller::<DaemonSet>(pod.metadata()).is_some(),
+            ignores_cordon: snapshot.ignores_cordon(pod),
             tolerations: &spec.tolerations,
             priority,
             standing: Standing::ORDINARY,

@@ -169,6 +169,7 @@ impl AgentMessage for ReportRequest {
             expanded_volumes: _,
             released_volumes: _,
             directories: _,
+            needs_disk_space: _,
             // Every node serves every Service and NetworkPolicy.
             network_warnings: _,
         } = self;

@@ -167,6 +167,7 @@ pub fn replace_node(
     let object = Object::from(stored.clone());
     let (mut writes, _) = end_access(snapshot, &object);
     writes.push(Write::replace(&object, node::taints::with_declared_off(stored)));
+    writes.extend(crate::volumes::doubts::lose_node(snapshot, stored));
     let owner = controller_reference(Kind::Node, stored.metadata());
     writes.extend(register(snapshot, registration, invitation, owner, stamp));
     Ok(writes)

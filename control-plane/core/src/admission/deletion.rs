@@ -17,7 +17,7 @@ use crate::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
 use crate::kinds::{custom_resource_definition, namespace, pod, priority_class};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
-use crate::volumes::holders;
+use crate::volumes::{bin, doubts, holders};
 
 /// The only value of `dryRun` that Kubernetes knows.
 const DRY_RUN: &str = "All";
@@ -61,6 +61,11 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
     {
         return Err(Refusal::Conflict(key.clone(), message));
     }
+    if let Object::PersistentVolume(volume) = stored
+        && let Some(message) = bin::why_needed(snapshot, volume)
+    {
+        return Err(Refusal::Conflict(key.clone(), message));
+    }
     let (propagation, warning) =
         propagation_of(stored, options).map_err(|wrong| Refusal::Invalid(key.clone(), vec![wrong]))?;
     let write = begin(stored, propagation, options.grace_period_seconds, now);
@@ -91,6 +96,10 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
     if matches!(key.kind, Kind::Node | Kind::Credential) {
         end_access(snapshot, stored, &mut admitted);
     }
+    if let Object::Node(node) = stored {
+        admitted.writes.extend(doubts::lose_node(snapshot, node));
+    }
+    admitted.warnings.extend(bin::deletion_warning(snapshot, stored));
     if key.kind == Kind::User {
         let bindings = access::lasting_bindings(snapshot, stored.metadata());
         admitted.warnings.extend(bindings.into_iter().map(|binding| {

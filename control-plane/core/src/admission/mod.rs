@@ -100,6 +100,7 @@ pub fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     warnings.extend(volume_failover::warning(snapshot, object));
     warnings.extend(network::policy_warning(snapshot, object));
     warnings.extend(runtime_class::warning(snapshot, object));
+    warnings.extend(crate::volumes::bin::creation_warning(snapshot, object));
     warnings
 }
 

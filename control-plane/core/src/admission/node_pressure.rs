@@ -66,11 +66,11 @@ pub fn transitions(snapshot: &Snapshot, node: &str, said: &[NodeCondition]) -> V
 /// The writes for an agent's report that it has stopped all pods that a restored state does not know, and released their volumes.
 pub fn surplus_stopped(snapshot: &Snapshot, node: &str) -> Vec<Write> {
     let stored = snapshot.find::<Node>("", node);
-    let Some(stored) = stored.filter(|node| node::unknown_pods::is_set(node)) else {
+    let Some(stored) = stored.filter(|node| node::unknown_pods::owes_report(node)) else {
         return Vec::new();
     };
     let mut cleared = stored.as_ref().clone();
-    node::unknown_pods::clear(&mut cleared);
+    node::unknown_pods::note_report(&mut cleared);
     let mut writes = csi::attach_again(snapshot, node);
     writes.push(Write::replace(&Object::from(stored.clone()), cleared));
     writes

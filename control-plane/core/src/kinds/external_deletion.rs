@@ -19,7 +19,7 @@ pub fn provisioner(volume: &PersistentVolume) -> Option<&str> {
 }
 
 /// Whether an external provisioner deletes the data once the volume is released.
-pub(super) fn applies(volume: &PersistentVolume) -> bool {
+pub(crate) fn applies(volume: &PersistentVolume) -> bool {
     persistent_volume::spec(volume).persistent_volume_reclaim_policy == DELETE
         && provisioner(volume).is_some()
 }

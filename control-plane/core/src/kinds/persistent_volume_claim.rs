@@ -3,7 +3,10 @@
 use std::sync::{Arc, LazyLock};
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus};
+use bosun_proto::core_v1::{
+    PersistentVolumeClaim, PersistentVolumeClaimCondition, PersistentVolumeClaimSpec,
+    PersistentVolumeClaimStatus,
+};
 use bosun_proto::scalars::{Quantity, Time};
 
 use super::persistent_volume::{
@@ -32,12 +35,18 @@ pub const PROTECTION: &str = "kubernetes.io/pvc-protection";
 pub const REPLACES: &str = "bosun.dev/replaces";
 /// The annotation of an incoming claim with the command that has created it.
 pub const COMMAND: &str = "bosun.dev/command";
-/// The annotation by which a claim chooses between its volume and the newer generation. The value is the name of either.
+/// The annotation by which a claim chooses a volume: its own, the newer generation, that of an old claim, or one in the bin.
 pub const ADOPT: &str = "bosun.dev/adopt";
 /// Ends the name of an incoming claim, and of the pod that fills it.
 pub const INCOMING_SUFFIX: &str = ".incoming";
 /// The annotation of an incoming claim that comes from a backup of the cluster.
 const RESTORED: &str = "bosun.dev/restored";
+/// The condition of a restored claim whose volume the lost cluster may have replaced.
+pub const MAY_BE_OUTDATED: &str = "MayBeOutdated";
+/// The condition of a restored claim whose repository has, or may have, a snapshot of a later generation.
+pub const LATER_SNAPSHOT: &str = "LaterSnapshot";
+/// The reason with which a restore sets both conditions.
+pub const UNCHECKED: &str = "ClusterRestored";
 /// Names the StorageClass in manifests that are older than the field. Source: Kubernetes.
 const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
@@ -202,6 +211,32 @@ pub fn status(claim: &PersistentVolumeClaim) -> &PersistentVolumeClaimStatus {
     claim.status.as_ref().unwrap_or(&NO_STATUS)
 }
 
+/// The condition of this type.
+pub fn condition<'a>(
+    claim: &'a PersistentVolumeClaim,
+    name: &str,
+) -> Option<&'a PersistentVolumeClaimCondition> {
+    status(claim)
+        .conditions
+        .iter()
+        .find(|condition| condition.r#type == name)
+}
+
+/// Adds a condition, or replaces that of its type.
+pub fn set_condition(claim: &mut PersistentVolumeClaim, wanted: PersistentVolumeClaimCondition) {
+    if condition(claim, &wanted.r#type) != Some(&wanted) {
+        remove_condition(claim, &wanted.r#type);
+        claim.status.get_or_insert_default().conditions.push(wanted);
+    }
+}
+
+/// Removes the condition of this type.
+pub fn remove_condition(claim: &mut PersistentVolumeClaim, name: &str) {
+    if let Some(status) = &mut claim.status {
+        status.conditions.retain(|condition| condition.r#type != name);
+    }
+}
+
 /// The spec of a claim that gets an empty volume of the same kind.
 pub fn spec_for_copy(claim: &PersistentVolumeClaim) -> PersistentVolumeClaimSpec {
     PersistentVolumeClaimSpec {
@@ -230,12 +265,29 @@ fn granted_bytes(claim: &PersistentVolumeClaim) -> i64 {
 /// Marks an incoming claim of a restored state. The lost cluster may have finished or undone its command since.
 /// Also withdraws a claim's choice of a generation, because the person has not seen the generations that came after the backup.
 pub(crate) fn mark_restored(claim: &mut Arc<PersistentVolumeClaim>) {
+    begin_doubts(Arc::make_mut(claim));
     if claim.metadata().annotations.contains_key(ADOPT) {
         Arc::make_mut(claim).metadata_mut().annotations.remove(ADOPT);
     }
     if claim.metadata().annotations.contains_key(COMMAND) {
         let annotations = &mut Arc::make_mut(claim).metadata_mut().annotations;
         annotations.insert(RESTORED.into(), "true".into());
+    }
+}
+
+/// Gives the claim both doubts. One that was found to be true stays.
+pub fn begin_doubts(claim: &mut PersistentVolumeClaim) {
+    for name in [MAY_BE_OUTDATED, LATER_SNAPSHOT] {
+        if condition(claim, name).is_none_or(|stored| stored.status != "True") {
+            let unchecked = PersistentVolumeClaimCondition {
+                r#type: name.into(),
+                status: "Unknown".into(),
+                reason: UNCHECKED.into(),
+                message: "the cluster was restored, and the servers look for later data of the claim".into(),
+                ..PersistentVolumeClaimCondition::default()
+            };
+            set_condition(claim, unchecked);
+        }
     }
 }
 

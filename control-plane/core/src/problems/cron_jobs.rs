@@ -17,10 +17,12 @@ use crate::state::Snapshot;
 const LATE_SECONDS: i64 = 120;
 
 pub(super) fn of(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
-    starts_no_runs(snapshot, cron_job, now)
+    super::volumes::backup_cannot_run(snapshot, cron_job)
+        .or_else(|| starts_no_runs(snapshot, cron_job, now))
         .or_else(|| super::long_runs::of(snapshot, cron_job, now))
         .or_else(|| last_failure(snapshot, cron_job))
         .or_else(|| replaced_run(snapshot, cron_job))
+        .or_else(|| super::volumes::backup_is_overdue(snapshot, cron_job, now))
 }
 
 /// That `concurrencyPolicy: Replace` has stopped a run, and none has succeeded since.

@@ -10,6 +10,7 @@ mod machines;
 pub mod replicas;
 mod report;
 pub mod servers;
+mod volumes;
 mod workloads;
 
 use std::sync::Arc;
@@ -28,9 +29,8 @@ pub use workloads::uncreated_pods;
 
 use crate::kinds::pod::NODE_NOT_READY;
 use crate::kinds::problem::{self, Problem, Severity};
-use crate::kinds::{job, node, persistent_volume_claim, pod};
+use crate::kinds::{job, node, pod};
 use crate::state::Snapshot;
-use crate::volumes::maintenance;
 
 /// At most this many unready pods of one object are looked at.
 const PODS_READ_MAX: usize = 1_000;
@@ -68,27 +68,8 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         | Object::DaemonSet(_) => {
             workloads::of(snapshot, object).or_else(|| eviction_loop(snapshot, object, now))
         }
-        Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
-            "Bound" => maintenance::condition(claim).map(|condition| {
-                let message = maintenance::explain(snapshot, claim);
-                Problem::new(
-                    Severity::Waiting,
-                    maintenance::MAINTENANCE,
-                    &message,
-                    condition.last_transition_time,
-                )
-            }),
-            "Lost" => {
-                let since = object.metadata().creation_timestamp;
-                Some(Problem::new(
-                    Severity::Failed,
-                    "Lost",
-                    "its volume is gone",
-                    since,
-                ))
-            }
-            _ => worst_pod(snapshot, snapshot.pods_with_claim(&object.key())),
-        },
+        Object::PersistentVolumeClaim(claim) => volumes::of_claim(snapshot, claim),
+        Object::PersistentVolume(volume) => volumes::of_volume(snapshot, volume),
         _ => None,
     }
 }

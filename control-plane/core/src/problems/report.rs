@@ -15,13 +15,14 @@ use crate::kinds::{self, cron_job, node};
 use crate::maintenance_window::MaintenanceWindow;
 use crate::rehearsal;
 use crate::state::Snapshot;
+use crate::volumes::VolumeBackups;
 
 /// A report lists this many problems, and counts the others.
 const ENTRIES_MAX: usize = 500;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.
-const KINDS: [Kind; 12] = [
+const KINDS: [Kind; 13] = [
     Kind::Namespace,
     Kind::Node,
     Kind::CronJob,
@@ -33,6 +34,7 @@ const KINDS: [Kind; 12] = [
     Kind::DaemonSet,
     Kind::Pod,
     Kind::PersistentVolumeClaim,
+    Kind::PersistentVolume,
     Kind::NetworkPolicy,
 ];
 
@@ -46,6 +48,8 @@ pub struct ProblemReport {
     pub needing_attention: usize,
     /// `None` if they are off, or the person may not list namespaces.
     pub daily_backups: Option<DailyBackups>,
+    /// `None` if the person may not list claims.
+    pub volume_backups: Option<VolumeBackups>,
     /// The open windows that hold CronJobs here.
     pub maintenance_windows: Vec<MaintenanceWindow>,
     /// Whether the cluster is a rehearsal. Its suspended CronJobs and Jobs are not listed as problems.
@@ -128,6 +132,9 @@ impl ProblemReport {
             items,
             needing_attention,
             daily_backups: DailyBackups::of(snapshot).filter(|_| shown.contains(&Kind::Namespace)),
+            volume_backups: shown
+                .contains(&Kind::PersistentVolumeClaim)
+                .then(|| VolumeBackups::of(snapshot, namespace)),
             maintenance_windows: MaintenanceWindow::list(snapshot, namespace, now),
             is_rehearsal: rehearsal::is_on(snapshot),
         }
@@ -183,8 +190,9 @@ fn is_current(object: &Object, problem: &Problem, now: Time) -> bool {
         Severity::Failed => {
             !matches!(kind, Kind::Job | Kind::Pod) || now < problem.since.plus_seconds(FAILURE_SECONDS)
         }
-        // A pending claim only repeats the problem of its pod.
-        Severity::Stuck | Severity::Waiting if kind == Kind::PersistentVolumeClaim => false,
+        // A claim that waits only repeats the problem of its pod.
+        Severity::Waiting if kind == Kind::PersistentVolumeClaim => false,
+        Severity::Stuck if kind == Kind::PersistentVolumeClaim => problem.pod.is_empty(),
         Severity::Stuck => true,
         Severity::Waiting => problem.since.plus_seconds(WAIT_SECONDS) <= now,
     }

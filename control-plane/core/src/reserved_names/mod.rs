@@ -158,6 +158,14 @@ pub(crate) fn drop_requests(kind: Kind, manifest: &mut Value) {
     }
 }
 
+/// The annotations by which users have chosen something for this object.
+pub(crate) fn chosen_by_users(object: &Object) -> BTreeMap<String, String> {
+    let chosen = keys_of(object).filter(|(row, _)| row.writer == Writer::Users && !row.is_label());
+    chosen
+        .map(|(_, key)| (key.clone(), object.metadata().annotations[key].clone()))
+        .collect()
+}
+
 /// The annotations and labels of an object that have a row.
 fn keys_of(object: &Object) -> impl Iterator<Item = (&'static ReservedName, &String)> {
     let kind = object.kind();

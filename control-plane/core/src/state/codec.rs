@@ -43,6 +43,7 @@ use super::write::{Command, Write};
 /// A holder of an NFS volume gets orders while it has pods, and older leaders would take the answer for a release.
 /// Pods have `status.usage`, and Notifications may quote output. Leaders obey parameters and maintenance windows, and account for due times.
 /// 10: servers confine the pods of callers without full control, and keep pods from running without the isolation that they ask for.
+/// Volumes have `status.deletedClaim` and `generationBeforeRestore`. A pod that names the taint of a cordon may be bound to such a node.
 pub const ENTRY_FORMAT: u32 = 10;
 
 /// From this format on, writes leave out parts of objects.

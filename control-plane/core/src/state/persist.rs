@@ -5,7 +5,8 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use bosun_proto::{Kind, Object, api, log};
+use bosun_proto::network::SETTINGS_NAMESPACE;
+use bosun_proto::{Kind, Object, Resource, api, log};
 use prost::Message;
 
 use super::codec::UnreadableCommand;
@@ -114,6 +115,14 @@ impl Snapshot {
                         persistent_volume::mark_restored(volume, claim);
                     }
                     Object::PersistentVolumeClaim(claim) => persistent_volume_claim::mark_restored(claim),
+                    // The claims that it concerned have their own record.
+                    Object::Namespace(namespace) if namespace.metadata().name == SETTINGS_NAMESPACE => {
+                        if let Some(status) = &mut Arc::make_mut(namespace).status {
+                            status
+                                .conditions
+                                .retain(|condition| condition.r#type != unknown_pods::DIRECTORIES_LOST);
+                        }
+                    }
                     _ => {}
                 }
             }

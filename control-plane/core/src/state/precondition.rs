@@ -72,6 +72,17 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
     }
 }
 
+impl Snapshot {
+    /// Whether the pod may be bound to a cordoned node. Every server has to decide the same, so the toleration needs entry format 10.
+    pub fn ignores_cordon(&self, pod: &Pod) -> bool {
+        self.controller::<DaemonSet>(pod.metadata()).is_some()
+            || (self.entry_format() >= 10
+                && pod::spec(pod)
+                    .tolerations
+                    .contains(&node::taints::cordon_toleration()))
+    }
+}
+
 fn may_store(state: &Snapshot, object: &Object) -> Result<(), Reason> {
     allocations::check(state, object)?;
     if let Object::CustomResourceDefinition(definition) = object {
@@ -130,10 +141,8 @@ fn may_bind(state: &Snapshot, key: &Key, expected_version: u64, node_name: &str)
         return Err(Reason::NotBindable);
     }
     let offer = state.node_offer(node_name).ok_or(Reason::NodeUnavailable)?;
-    // Every server has to decide the same. Those that know no DaemonSets have none in their state either.
-    let is_of_daemon_set = || state.controller::<DaemonSet>(stored.metadata()).is_some();
-    let accepts =
-        node::accepts_pods(&offer.node) || (node::accepts_daemon_pods(&offer.node) && is_of_daemon_set());
+    let accepts = node::accepts_pods(&offer.node)
+        || (node::accepts_daemon_pods(&offer.node) && state.ignores_cordon(stored));
     if !accepts {
         return Err(Reason::NodeUnavailable);
     }

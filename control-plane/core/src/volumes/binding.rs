@@ -13,8 +13,8 @@ use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::volumes::{LOCAL_PROVISIONER, PROVISIONED_BY};
 use bosun_proto::{Kind, Object, Resource};
 
-use super::backups;
 use super::generations::{self, Generation};
+use super::{backups, doubts};
 use crate::kinds::persistent_volume::{self, HOSTNAME_LABEL, STORAGE};
 use crate::kinds::{external_deletion, persistent_volume_claim};
 use crate::state::Write;
@@ -78,6 +78,15 @@ pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
     let status = volume.status.get_or_insert_default();
     phase.clone_into(&mut status.phase);
     status.last_phase_transition_time = Some(now);
+    if phase != persistent_volume::phase::RELEASED {
+        status.deleted_claim = None;
+        status.reason.clear();
+    }
+}
+
+/// The name of the first directory that a claim gets.
+pub fn first_volume_name(claim: &PersistentVolumeClaim) -> String {
+    format!("pvc-{}", claim.metadata().uid)
 }
 
 /// The old volume of a swap, reserved for the claim that keeps it.
@@ -138,7 +147,7 @@ pub(super) fn new_volume(
     let policy = class.reclaim_policy.as_deref();
     let mut volume = PersistentVolume {
         metadata: Some(ObjectMeta {
-            name: format!("pvc-{}", claim.metadata().uid),
+            name: first_volume_name(claim),
             annotations: [by].into(),
             finalizers: finalizers.map(str::to_owned).into(),
             ..ObjectMeta::default()
@@ -161,6 +170,12 @@ pub(super) fn new_volume(
         ..PersistentVolume::default()
     };
     set_phase(&mut volume, persistent_volume::phase::BOUND, now);
+    if let Some(chosen_at) = doubts::chosen_empty_at(claim) {
+        let number = generations::next(None, chosen_at);
+        generations::set(&mut volume, number);
+        // A silent node may have a directory of the usual name, and people choose between directories by their names.
+        volume.metadata_mut().name = format!("{}-{number}", first_volume_name(claim));
+    }
     volume
 }
 

@@ -9,8 +9,8 @@ use bosun_proto::node::CloneOrder;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::classes::class_of;
-use super::generations;
 use super::matching::{gets_volume_with_pod, suitable_volumes};
+use super::{doubts, generations};
 use crate::kinds::{node, persistent_volume, persistent_volume_claim, storage_class};
 use crate::state::{Change, Snapshot};
 
@@ -77,6 +77,9 @@ pub(super) fn obstacle(
     }
     if let Some(newer) = generations::newer(volume) {
         return Some(newer.explain(claim));
+    }
+    if let Some(doubt) = doubts::first(claim) {
+        return Some(doubt.message.clone());
     }
     let mut clone = claim.clone();
     if is_local {

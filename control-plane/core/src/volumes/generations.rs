@@ -6,11 +6,10 @@ use bosun_proto::node::VolumeDirectory;
 use bosun_proto::{Resource, Time};
 use serde::{Deserialize, Serialize};
 
-use super::classes::class_of;
-use super::{clones, directory_owner, ephemeral};
+use super::{STATUS_FORMAT, clones, directory_owner, doubts, ephemeral, unclaimed};
 pub use crate::kinds::persistent_volume::NEWER;
 pub use crate::kinds::persistent_volume_claim::ADOPT;
-use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
+use crate::kinds::{persistent_volume, persistent_volume_claim};
 use crate::state::Snapshot;
 
 /// The annotation of a volume with the number of its generation.
@@ -33,6 +32,15 @@ pub struct Generation {
     pub path: String,
     /// Later generations have higher numbers.
     pub number: u64,
+    /// An earlier or later claim of the same name has written it, so only an administrator may hand it over.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_other_claim: bool,
+    /// The claim's uid in the label, if a node has reported the directory. `None` if a person has named the directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported_owner: Option<String>,
+    /// Its label has the mark of a maintenance.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_leaving: bool,
 }
 
 impl Generation {
@@ -43,6 +51,7 @@ impl Generation {
             directory: directory.name.clone(),
             path: directory.path.clone(),
             number: directory.generation,
+            ..Self::default()
         }
     }
 
@@ -79,14 +88,44 @@ pub fn of(volume: &PersistentVolume) -> u64 {
     })
 }
 
-/// The highest number among a volume's generation and its newer one.
+/// The number that the last swap or choice has given the volume. A directory or a snapshot with a higher one has later data.
+fn chosen(volume: &PersistentVolume) -> u64 {
+    let before_restore = persistent_volume::status(volume).generation_before_restore;
+    before_restore.map_or_else(|| of(volume), i64::unsigned_abs)
+}
+
+/// The highest number among a volume's chosen generation and its newer one.
 pub(crate) fn highest(volume: &PersistentVolume) -> u64 {
-    of(volume).max(newer(volume).map_or(0, |newer| newer.number))
+    chosen(volume).max(newer(volume).map_or(0, |newer| newer.number))
+}
+
+/// The number by which a claim's data compares with that of other claims of its name, whose first generations are all 0.
+pub fn among_claims(claim: &PersistentVolumeClaim, volume: Option<&PersistentVolume>) -> u64 {
+    volume
+        .map_or(0, chosen)
+        .max(claim.metadata().creation_timestamp.map_or(0, seconds))
+}
+
+/// Raises the generation of a volume with which a restored cluster goes on. So its next writes outrank the swaps in a later backup of
+/// the lost cluster. Nobody has chosen the volume, so a directory that is reported late still outranks it.
+pub fn continue_after_restore(snapshot: &Snapshot, volume: &mut PersistentVolume, now: Time) {
+    if snapshot.entry_format() >= STATUS_FORMAT {
+        let before = chosen(volume);
+        set(volume, next(Some(volume), now));
+        let_outrank(snapshot, volume, before);
+    }
+}
+
+/// Lets each directory and snapshot with a higher number than `before` outrank the volume, whatever its own number is.
+pub fn let_outrank(snapshot: &Snapshot, volume: &mut PersistentVolume, before: u64) {
+    if snapshot.entry_format() >= STATUS_FORMAT {
+        volume.status.get_or_insert_default().generation_before_restore = i64::try_from(before).ok();
+    }
 }
 
 /// The number for the generation that replaces `old`. By the time, it is also above those that only an unreachable node knows.
 pub fn next(old: Option<&PersistentVolume>, now: Time) -> u64 {
-    seconds(now).max(old.map_or(0, highest).saturating_add(1))
+    seconds(now).max(old.map_or(0, |old| highest(old).max(of(old))).saturating_add(1))
 }
 
 /// Sets the number of a volume's generation.
@@ -95,6 +134,9 @@ pub fn set(volume: &mut PersistentVolume, number: u64) {
         .metadata_mut()
         .annotations
         .insert(GENERATION.into(), number.to_string());
+    if let Some(status) = &mut volume.status {
+        status.generation_before_restore = None;
+    }
 }
 
 /// The directory with later data than this volume. A record that cannot be read still stops the claim.
@@ -120,6 +162,7 @@ pub(crate) fn is_known(snapshot: &Snapshot, node: &str, directory: &VolumeDirect
         .find::<PersistentVolume>("", &directory.name)
         .is_some_and(|volume| {
             persistent_volume::only_node(volume) == Some(node)
+                && !unclaimed::is_found(volume)
                 && !directory
                     .former_claim_uids
                     .iter()
@@ -137,15 +180,29 @@ pub(super) fn check(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Resul
     {
         return Err(newer.explain(claim));
     }
-    let gets_directory =
-        || name.is_empty() && class_of(snapshot, claim).is_some_and(|class| storage_class::is_local(class));
-    if snapshot.has_nodes_with_unknown_pods() && gets_directory() {
+    let metadata = claim.metadata();
+    let refusal = |why: &str| {
+        Err(format!(
+            "persistentvolumeclaim {:?} has to wait: {why}",
+            metadata.name
+        ))
+    };
+    if name.is_empty() && metadata.annotations.contains_key(ADOPT) {
+        return refusal("it gets the volume that a person has chosen");
+    }
+    if !doubts::gets_directory(snapshot, claim) {
+        return Ok(());
+    }
+    if snapshot.has_nodes_with_unknown_pods() {
         return Err(format!(
             "persistentvolumeclaim {:?} gets no volume, because {AWAITS_NODES}",
-            claim.metadata().name
+            metadata.name
         ));
     }
-    Ok(())
+    let doubt = doubts::blocking(claim).map(|doubt| doubt.message.clone());
+    doubt
+        .or_else(|| unclaimed::obstacle(snapshot, claim))
+        .map_or(Ok(()), |why| refusal(&why))
 }
 
 /// Why no container may start with the volume of this claim, and no copy be made for it.
@@ -174,9 +231,17 @@ pub fn obstacle(
     }
     // Nobody swaps the scratch space of a pod.
     let may_be_older = source.is_some() || !ephemeral::is_directory(volume);
-    (may_be_older && snapshot.has_nodes_with_unknown_pods()).then(|| AWAITS_NODES.into())
+    if may_be_older && snapshot.has_nodes_with_unknown_pods() {
+        return Some(AWAITS_NODES.into());
+    }
+    // A backup of older data would become the latest one, so a clone also waits for a repository that cannot be reached.
+    let of_source = stored_source.and_then(|source| doubts::first(super::claim_of(snapshot, source)?));
+    of_source
+        .or_else(|| doubts::blocking(claim))
+        .map(|doubt| doubt.message.clone())
 }
 
+/// A time as the number of a generation.
 fn seconds(time: Time) -> u64 {
     u64::try_from(time.seconds).unwrap_or(0)
 }

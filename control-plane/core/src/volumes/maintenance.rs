@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimCondition, Pod};
 use bosun_proto::{Key, Resource};
 
-use crate::kinds::persistent_volume_claim::COMMAND;
+use super::DIRECTORY_OWNER;
 pub use crate::kinds::persistent_volume_claim::INCOMING_SUFFIX;
-use crate::kinds::{is_controlled_by, persistent_volume_claim, pod};
+use crate::kinds::persistent_volume_claim::{ADOPT, COMMAND};
+use crate::kinds::{is_controlled_by, persistent_volume, persistent_volume_claim, pod};
 use crate::state::Snapshot;
 
 /// The annotation by which a command asks the controller to set the [`DEADLINE`] of its incoming claim. The controller removes it.
@@ -19,6 +20,9 @@ pub const DEADLINE: &str = "bosun.dev/deadline";
 pub const DEADLINE_SECONDS: i64 = 120;
 /// The type of the condition that a claim has during its maintenance.
 pub const MAINTENANCE: &str = "Maintenance";
+
+/// Stands between the name of a claim and the id of its old claim.
+const OLD: &str = ".old-";
 
 /// The reasons of the condition.
 pub mod reason {
@@ -40,13 +44,24 @@ pub fn incoming_key(claim: &Key) -> Key {
 
 /// The name of the claim that keeps the old volume. `cause` is the incoming claim of a swap, or the old volume of an adoption.
 pub fn old_claim_name(claim: &str, cause: &impl Resource) -> String {
-    format!("{claim}.old-{:.8}", cause.metadata().uid)
+    format!("{}{:.8}", old_claim_prefix(claim), cause.metadata().uid)
+}
+
+/// What the names of all old claims of a claim begin with.
+pub fn old_claim_prefix(claim: &str) -> String {
+    format!("{claim}{OLD}")
+}
+
+/// Whether the volume belongs to a claim of [`old_claim_name`].
+pub fn is_old(volume: &PersistentVolume) -> bool {
+    let owner = persistent_volume::spec(volume).claim_ref.as_ref();
+    volume.metadata().annotations.contains_key(DIRECTORY_OWNER)
+        && owner.is_some_and(|owner| owner.name.contains(OLD))
 }
 
 /// The condition of a claim that is under maintenance.
 pub fn condition(claim: &PersistentVolumeClaim) -> Option<&PersistentVolumeClaimCondition> {
-    let mut conditions = persistent_volume_claim::status(claim).conditions.iter();
-    conditions.find(|condition| condition.r#type == MAINTENANCE)
+    persistent_volume_claim::condition(claim, MAINTENANCE)
 }
 
 /// The pod that has filled, verified and synced the volume of an incoming claim.
@@ -78,6 +93,13 @@ pub(super) fn check(snapshot: &Snapshot, claim: &PersistentVolumeClaim, pod: &Po
 
 /// Says which command keeps a claim under maintenance, and what a user can do.
 pub(crate) fn explain(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String {
+    let metadata = claim.metadata();
+    if let Some(condition) = condition(claim).filter(|_| metadata.annotations.contains_key(ADOPT)) {
+        return format!(
+            "persistentvolumeclaim {:?} is about to get another volume, but {}; `bosun annotate pvc {} -n {} {ADOPT}-` undoes that choice",
+            metadata.name, condition.message, metadata.name, metadata.namespace
+        );
+    }
     let incoming = snapshot.find_key::<PersistentVolumeClaim>(&incoming_key(&claim.key()));
     let command = incoming.and_then(|incoming| incoming.metadata().annotations.get(COMMAND));
     format!(

@@ -4,7 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::node::VolumeRemoval;
 
-use super::{directory_owner, generations};
+use super::{bin, directory_owner, generations};
 use crate::kinds::persistent_volume;
 use crate::state::Snapshot;
 
@@ -35,6 +35,7 @@ pub fn removal<'a>(snapshot: &Snapshot, volume: &'a PersistentVolume) -> Option<
         uid: metadata.uid.clone(),
         claim_uid: directory_owner(volume).to_owned(),
         generation: Some(generations::of(volume)),
+        is_from_bin: bin::kept_until(volume).is_some(),
     };
     Some((persistent_volume::only_node(volume)?, removal))
 }

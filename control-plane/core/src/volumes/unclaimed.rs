@@ -1,15 +1,26 @@
-//! The directories on the nodes that no PersistentVolume names, for `bosun volume directories`.
+//! The directories on the nodes that no claim has and no bin holds. The servers record each as a released volume with the reason
+//! [`FOUND`], so that no claim of its name starts empty beside it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bosun_proto::Resource;
-use bosun_proto::core_v1::PersistentVolumeClaim;
+use bosun_proto::core_v1::{
+    Node, PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec, Pod, VolumeResourceRequirements,
+};
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::{NodeUsage, VolumeDirectory};
+use bosun_proto::scalars::Quantity;
+use bosun_proto::{Resource, Time};
 use serde::{Deserialize, Serialize};
 
 use super::generations::{self, Generation};
+use super::{DIRECTORY_OWNER, directory_owner, doubts, found_volume, set_phase};
+use crate::kinds::persistent_volume::{self, FILESYSTEM, STORAGE, phase};
+use crate::kinds::persistent_volume_claim::COMMAND;
 use crate::state::Snapshot;
+
+/// `status.reason` of a volume that stands for such a directory.
+pub const FOUND: &str = "FoundOnNode";
 
 /// A directory that the state does not know, or only as it was earlier.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +34,8 @@ pub struct UnclaimedDirectory {
     pub claim: Option<String>,
     /// The disk space that the files take. `None` until the agent has measured it.
     pub used_bytes: Option<u64>,
+    /// When the agent last wrote its label, which is when the claim got it or lost it.
+    pub labelled_at: Option<Time>,
 }
 
 impl UnclaimedDirectory {
@@ -34,15 +47,100 @@ impl UnclaimedDirectory {
                 .directories
                 .iter()
                 .filter(|found| !generations::is_known(snapshot, node, found));
-            all.extend(unknown.map(|found| Self {
-                generation: Generation::of(node, found),
-                claim_uid: found.claim_uid.clone(),
-                claim: claim_of(snapshot, found),
-                used_bytes: usage.volume_bytes.get(&found.name).copied(),
+            all.extend(unknown.map(|found| {
+                Self {
+                    generation: Generation::of(node, found),
+                    claim_uid: found.claim_uid.clone(),
+                    claim: claim_of(snapshot, found),
+                    labelled_at: i64::try_from(found.label_seconds)
+                        .ok()
+                        .filter(|seconds| *seconds > 0)
+                        .map(Time::from_seconds),
+                    used_bytes: usage.volume_bytes.get(&found.name).copied(),
+                }
             }));
         }
         all
     }
+}
+
+/// Whether the volume stands for an unclaimed directory.
+pub fn is_found(volume: &PersistentVolume) -> bool {
+    persistent_volume::status(volume).reason == FOUND
+}
+
+/// The volume for an unclaimed directory. It retains the data, names the label's claim as one that is gone, and takes next to no capacity.
+pub fn volume_for(directory: &VolumeDirectory, node: &Node, now: Time) -> PersistentVolume {
+    let gone = PersistentVolumeClaim {
+        metadata: Some(ObjectMeta {
+            name: directory.claim.clone(),
+            namespace: directory.namespace.clone(),
+            uid: format!("deleted-{}", directory.name),
+            ..ObjectMeta::default()
+        }),
+        spec: Some(PersistentVolumeClaimSpec {
+            access_modes: vec!["ReadWriteOnce".into()],
+            volume_mode: Some(FILESYSTEM.into()),
+            resources: Some(VolumeResourceRequirements {
+                requests: [(STORAGE.to_owned(), Quantity { string: "1Mi".into() })].into(),
+                ..VolumeResourceRequirements::default()
+            }),
+            ..PersistentVolumeClaimSpec::default()
+        }),
+        status: None,
+    };
+    let mut found = Generation::of(&node.metadata().name, directory);
+    // The first directories of all claims have the generation 0.
+    found.number = found.number.max(directory.label_seconds);
+    let mut volume = found_volume(&gone, &found, node, now);
+    volume
+        .metadata_mut()
+        .annotations
+        .insert(DIRECTORY_OWNER.into(), directory.claim_uid.clone());
+    set_phase(&mut volume, phase::RELEASED, now);
+    volume.status.get_or_insert_default().reason = FOUND.into();
+    volume
+}
+
+/// Of the unclaimed directories of claims with this one's name, the one with the latest data.
+pub fn latest_for(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<Generation> {
+    let ObjectMeta { namespace, name, .. } = claim.metadata();
+    let is_of_name = |volume: &&Arc<PersistentVolume>| {
+        let former = persistent_volume::spec(volume).claim_ref.as_ref();
+        is_found(volume)
+            && former.is_some_and(|former| former.namespace == *namespace && former.name == *name)
+    };
+    let latest = snapshot
+        .all::<PersistentVolume>(None)
+        .filter(is_of_name)
+        .max_by_key(|volume| generations::of(volume))?;
+    Some(Generation {
+        node: persistent_volume::only_node(latest)?.to_owned(),
+        directory: latest.metadata().name.clone(),
+        path: persistent_volume::source(latest)?.local.as_ref()?.path.clone(),
+        number: generations::of(latest),
+        is_of_other_claim: directory_owner(latest) != claim.metadata().uid,
+        reported_owner: Some(directory_owner(latest).to_owned()),
+        // The volume does not record the mark, so it counts as set.
+        is_leaving: true,
+    })
+}
+
+/// Why a claim gets no new directory: a node has data of a claim with its name.
+pub(crate) fn obstacle(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<String> {
+    let ObjectMeta { namespace, name, .. } = claim.metadata();
+    // The claim of a restore, a move or a pod has the name of earlier ones, but never wants their data.
+    let is_scratch = claim.metadata().annotations.contains_key(COMMAND)
+        || snapshot.controller::<Pod>(claim.metadata()).is_some();
+    if is_scratch || doubts::chosen_empty_at(claim).is_some() {
+        return None;
+    }
+    let latest = latest_for(snapshot, claim)?;
+    let adopt = format!("bosun volume adopt {name} -n {namespace}");
+    Some(format!(
+        "node {} has a directory with data of a claim of this name. Use that data with `{adopt} --directory {}`, or start empty with `{adopt} --keep`",
+        latest.node, latest.directory
+    ))
 }
 
 fn claim_of(snapshot: &Snapshot, directory: &VolumeDirectory) -> Option<String> {

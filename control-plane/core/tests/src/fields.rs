@@ -337,6 +337,7 @@ const RIGHTS: &[Rights] = &[
                 &[
                     "spec.persistentVolumeReclaimPolicy",
                     "metadata.annotations.bosun.dev/deleted-by-provisioner",
+                    "metadata.annotations.bosun.dev/ephemeral",
                 ],
             ),
             (Some(Kind::PersistentVolume), ENDING),
@@ -345,6 +346,35 @@ const RIGHTS: &[Rights] = &[
                 &["status", "spec.volumeName", "spec.storageClassName"],
             ),
             (Some(Kind::PersistentVolumeClaim), ENDING),
+        ],
+        counts: false,
+    },
+    Rights {
+        component: "backup-secret-controller",
+        creates: &[Kind::Secret],
+        removes: Some(&[]),
+        changes: &[
+            (Some(Kind::Secret), &["data"]),
+            (
+                Some(Kind::PersistentVolumeClaim),
+                &["metadata.annotations.bosun.dev/undelete"],
+            ),
+        ],
+        counts: false,
+    },
+    Rights {
+        component: "restored-claim-controller",
+        creates: &[Kind::Job],
+        removes: Some(&[Kind::Job]),
+        changes: &[
+            (
+                Some(Kind::PersistentVolume),
+                &[
+                    "metadata.annotations.bosun.dev/generation",
+                    "status.generationBeforeRestore",
+                ],
+            ),
+            (Some(Kind::PersistentVolumeClaim), &["status.conditions"]),
         ],
         counts: false,
     },
@@ -360,8 +390,8 @@ const RIGHTS: &[Rights] = &[
                     "metadata.annotations.bosun.dev/directory-owner",
                     "metadata.annotations.bosun.dev/generation",
                     "metadata.annotations.bosun.dev/newer-generation",
-                    "spec.claimRef",
-                    "spec.persistentVolumeReclaimPolicy",
+                    // The volume of an unclaimed directory gets the whole spec of its claim.
+                    "spec",
                     "status",
                 ],
             ),

@@ -19,10 +19,11 @@ use super::rest;
 use crate::caller::{CallerRequest, deliver};
 use crate::refusals::status_of;
 
+/// What answers before the server is a member.
+pub(crate) type EarlyService = BoxCloneService<CallerRequest, HttpResponse<Body>, Infallible>;
+
 /// The services of a server with this description.
-pub(crate) fn service(
-    description: api::DescribeResponse,
-) -> BoxCloneService<CallerRequest, HttpResponse<Body>, Infallible> {
+pub(crate) fn service(description: api::DescribeResponse) -> EarlyService {
     let fault = fault_of(&description);
     let problem = fault.unwrap_or("this server is not part of a cluster yet");
     let routes = Routes::new(ClusterServer::new(JoiningServer { description }));
@@ -37,6 +38,21 @@ pub(crate) fn service(
             Ok(health.unwrap_or_else(|| Protocol::of(uri.path()).refused(refusal(fault))))
         }
     })))
+}
+
+/// The service of a server that has restored a backup, and waits for the leases of the lost cluster. It does not describe itself, so
+/// that no other server takes it for a new one.
+pub(crate) fn restoring() -> EarlyService {
+    const PROBLEM: &str = "this server is restoring a backup";
+    BoxCloneService::new(deliver(tower::service_fn(
+        |request: HttpRequest<Body>| async move {
+            let uri = request.uri();
+            let health = rest::health(uri, Some(("leader", PROBLEM))).map(|health| health.map(Body::new));
+            Ok(health.unwrap_or_else(|| {
+                Protocol::of(uri.path()).refused(Refusal::NotLed(format!("{PROBLEM}; try again shortly")))
+            }))
+        },
+    )))
 }
 
 /// What is wrong with the data of the server with this description.
@@ -59,7 +75,7 @@ fn refusal(fault: Option<&str>) -> Refusal {
 /// leader.
 pub(super) fn not_yet() -> Refusal {
     Refusal::NotLed(
-        "this server is not part of a cluster yet; try again shortly, or ask another one".to_owned(),
+        "this server is not part of a cluster yet, because it is joining or restoring one; try again shortly, or ask another one".to_owned(),
     )
 }
 

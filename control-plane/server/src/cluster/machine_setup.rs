@@ -125,7 +125,10 @@ impl MachineSetupService {
             Some(_) if !may_go_on => {
                 response.awaited = format!("node {node_name} is not lost; make sure that its machine is off");
             }
-            Some(node) if !dry_run => response.restore_steps = restore_steps(&snapshot, node),
+            Some(node) if !dry_run => {
+                response.restore_steps =
+                    restore_steps(&snapshot, node, &request.get_ref().volume_directories);
+            }
             Some(_) | None => {}
         }
         Ok(response)
@@ -210,8 +213,9 @@ fn require_own_node<T>(request: &Request<T>, node_name: &str) -> Result<(), Stat
     }
 }
 
-/// How to restore the claims whose volumes were made on the node before it got its present key.
-fn restore_steps(snapshot: &Snapshot, node: &Node) -> Vec<String> {
+/// How to restore the claims whose volumes were made on the node before it got its present key, unless the machine has their
+/// `directories`.
+fn restore_steps(snapshot: &Snapshot, node: &Node, directories: &[String]) -> Vec<String> {
     let mut keys = snapshot.dependents(&node.metadata().uid);
     let key = keys.find(|object| object.kind() == Kind::Credential);
     let replaced_at = key.and_then(|key| key.metadata().creation_timestamp);
@@ -221,7 +225,10 @@ fn restore_steps(snapshot: &Snapshot, node: &Node) -> Vec<String> {
             snapshot.find::<PersistentVolume>("", &persistent_volume_claim::spec(claim).volume_name)
         });
         facts.node.as_ref() == Some(&node.metadata().name)
-            && volume.is_some_and(|volume| volume.metadata().creation_timestamp < replaced_at)
+            && volume.is_some_and(|volume| {
+                volume.metadata().creation_timestamp < replaced_at
+                    && !directories.contains(&volume.metadata().name)
+            })
     };
     let claims = ClaimFacts::all(snapshot, None, &BTreeMap::new());
     claims

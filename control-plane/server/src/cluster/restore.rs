@@ -8,10 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::api::joining_server;
 use bosun_core::rehearsal;
 use bosun_core::state::encode_snapshot;
 use bosun_core::volumes::lines;
-use bosun_host::{DataDirectory, Disk, Host, OpenMode};
+use bosun_host::{DataDirectory, Disk, Host, Listener, OpenMode};
 use bosun_identity::Keyring;
 use bosun_raft::{RaftSettings, create_with_state};
 use futures::FutureExt as _;
@@ -42,7 +43,14 @@ pub fn restore_directory(config: Config, host: Host) -> BoxFuture<'static, Resul
     let restore = async move {
         let directory = DataDirectory::claim(&*host.disk, &config.data_directory).await;
         let directory = directory.map_err(|error| error.to_string())?;
-        restore_if_requested(&config, &host, &directory, &config.advertised(config.listen)?).await
+        restore_if_requested(
+            &config,
+            &host,
+            &directory,
+            &config.advertised(config.listen)?,
+            None,
+        )
+        .await
     };
     restore.boxed()
 }
@@ -54,6 +62,7 @@ pub(crate) async fn restore_if_requested(
     host: &Host,
     directory: &DataDirectory,
     address: &str,
+    listener: Option<&Arc<dyn Listener>>,
 ) -> Result<(), String> {
     let shown = directory.path().display();
     let identity = startup::read(host, directory.path()).await?;
@@ -86,10 +95,16 @@ pub(crate) async fn restore_if_requested(
             ));
         }
     }
-    Box::pin(restore(config, host, from, address)).await
+    Box::pin(restore(config, host, from, address, listener)).await
 }
 
-async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str) -> Result<(), String> {
+async fn restore(
+    config: &Config,
+    host: &Host,
+    from: &RestoreFrom,
+    address: &str,
+    listener: Option<&Arc<dyn Listener>>,
+) -> Result<(), String> {
     check_settings(config, address)?;
     let (reading, settings, files) = (host.clone(), config.clone(), from.clone());
     let read = move || read(&reading, &settings, &files);
@@ -111,6 +126,13 @@ async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str
         ..startup::found_cluster(host, config.name.clone(), Stage::Restoring)
     };
     startup::write(host, directory, &identity).await?;
+    let (_, authenticator) = keys::secure(
+        backup.keyring.as_ref(),
+        0,
+        config,
+        host,
+        &Authenticator::new(config, address),
+    )?;
     fill(config, host, &identity, backup, address).await?;
     // Agents may still run pods that were created after the backup, and that their owners are about to replace. Without an answer
     // from the lost cluster, agents have stopped all fenced pods after this time (docs/design/fencing.md).
@@ -123,7 +145,19 @@ async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str
         ?pause,
         "restored the backup; waiting until no node runs a pod that the lost cluster has started and that must not run twice"
     );
-    tokio::time::sleep(pause).await;
+    let waiting = tokio::time::sleep(pause);
+    match listener {
+        Some(listener) => {
+            startup::serve_during(
+                host,
+                (listener, &authenticator),
+                joining_server::restoring(),
+                waiting,
+            )
+            .await;
+        }
+        None => waiting.await,
+    }
     startup::save_stage(host, directory, &mut identity, Stage::Member).await
 }
 

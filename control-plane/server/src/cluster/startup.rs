@@ -217,13 +217,22 @@ async fn join_or_found(
 /// Carries out `work`. Until it is done, the server only describes itself to those that ask, and refuses everything else.
 pub(super) async fn describe_during<T>(
     host: &Host,
-    (listener, authenticator): (&Arc<dyn Listener>, &Authenticator),
+    answering: (&Arc<dyn Listener>, &Authenticator),
     description: api::DescribeResponse,
+    work: impl Future<Output = T>,
+) -> T {
+    serve_during(host, answering, joining_server::service(description), work).await
+}
+
+/// Carries out `work`, and answers with `service` until it is done.
+pub(super) async fn serve_during<T>(
+    host: &Host,
+    (listener, authenticator): (&Arc<dyn Listener>, &Authenticator),
+    service: joining_server::EarlyService,
     work: impl Future<Output = T>,
 ) -> T {
     let hung_up = CancellationToken::new();
     let mut answering = JoinSet::new();
-    let service = joining_server::service(description);
     let listener = Arc::clone(listener);
     bosun_host::spawn_in(
         &mut answering,

@@ -29,7 +29,7 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
     let finished_uids: Vec<String> = finished.iter().map(|pod| pod.metadata().uid.clone()).collect();
     let stored = snapshot.find::<Node>("", node);
     let empty_part = FullSet {
-        after_restore: stored.is_some_and(|node| unknown_pods::is_set(node)),
+        after_restore: stored.is_some_and(|node| unknown_pods::owes_report(node)),
         hold_fenced: snapshot.has_nodes_with_unknown_pods(),
         priority_without_class: priority::without_class(snapshot),
         ..FullSet::default()

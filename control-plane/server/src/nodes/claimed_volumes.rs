@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::kinds::{persistent_volume_claim, pod};
 use bosun_core::state::Snapshot;
-use bosun_core::volumes::{clones, csi, directory_owner, generations};
+use bosun_core::volumes::{clones, csi, directory_owner, generations, maintenance};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{ClaimedVolume, Settings};
 use bosun_proto::{Key, Kind};
@@ -103,5 +103,6 @@ fn claimed_volume(
         is_for_many_nodes: claim.is_some_and(|claim| !persistent_volume_claim::has_single_writer(claim)),
         generation: volume.map_or(0, |volume| generations::of(volume)),
         obstacle: String::new(),
+        is_leaving: claim.is_some_and(|claim| maintenance::condition(claim).is_some()),
     }
 }

@@ -9,7 +9,7 @@ use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_core::volumes::holders;
 use bosun_proto::core_v1::{NodeCondition, Pod};
 use bosun_proto::node::{
-    EventReport, NetworkWarning, PodReport, ReleasedVolume, ReportRequest, VolumeReport,
+    EventReport, NetworkWarning, PodReport, ReleasedVolume, ReportRequest, VolumeDirectory, VolumeReport,
 };
 use bosun_proto::{Key, Kind, Resource, Time};
 use futures::future::{join_all, try_join_all};
@@ -80,10 +80,29 @@ pub(super) async fn process(
         carry_out(replica, node, &about, &check_session, plan).await?;
     }
     // Before the end of the node's condition lets pods start.
-    for directory in &request.directories {
+    // The list may be older than a removal in the same report.
+    let is_current = |directory: &&VolumeDirectory| {
+        request.volumes.iter().all(|report| {
+            report.name != directory.name || !report.path.is_empty() || !report.kept_because.is_empty()
+        })
+    };
+    for directory in request.directories.iter().filter(is_current) {
         let about = Key::new(Kind::PersistentVolume, "", &directory.name);
-        let plan = |snapshot: &Snapshot| volume_report::directory(snapshot, node, directory, replica.now());
-        carry_out(replica, node, &about, &check_session, plan).await?;
+        for decide in [volume_report::directory, volume_report::doubts] {
+            let plan = |snapshot: &Snapshot| decide(snapshot, node, directory, replica.now());
+            carry_out(replica, node, &about, &check_session, plan).await?;
+        }
+    }
+    if request.needs_disk_space {
+        let plan = |snapshot: &Snapshot| volume_report::make_space(snapshot, node, replica.now());
+        carry_out(
+            replica,
+            node,
+            &Key::new(Kind::Node, "", node),
+            &check_session,
+            plan,
+        )
+        .await?;
     }
     if request.surplus_stopped {
         let decide = |snapshot: &Snapshot| (node_pressure::surplus_stopped(snapshot, node), ());

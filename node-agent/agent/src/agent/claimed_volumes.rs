@@ -17,6 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Agent;
 use super::clones::Clones;
+use super::directory_listing::Listing;
+use crate::node::bin::BinRequests;
 use crate::pod::claimed_volumes::{VolumeData, exports_for, locate};
 use crate::session::lease::Lease;
 use crate::volumes::directories::{Removal, VolumeDirectories, WantedDirectory};
@@ -25,7 +27,7 @@ use crate::volumes::nfs_exports::{Export, NfsExports};
 /// How many results may wait for the agent before the workers wait.
 const RESULTS_MAX: usize = 64;
 /// The pause before a directory or an export that could not be used is tried again, and how long one that can be used counts.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// A server that takes longer to answer is reported.
 const ANSWER_TOLD: Duration = Duration::from_secs(5);
 /// The name of the threads.
@@ -69,7 +71,9 @@ pub(super) enum DirectoryResult {
 
 /// What the agent needs for it.
 pub(super) struct ClaimedVolumes {
-    host: Host,
+    pub(super) host: Host,
+    pub(super) listing: Listing,
+    pub(super) bin: BinRequests,
     pub(super) directories: Arc<VolumeDirectories>,
     pub(super) clones: Clones,
     exports: Arc<NfsExports>,
@@ -90,6 +94,8 @@ impl ClaimedVolumes {
         let (results_sender, results) = mpsc::channel(RESULTS_MAX);
         let new = Self {
             host: host.clone(),
+            listing: Listing::default(),
+            bin: BinRequests::default(),
             directories: Arc::new(VolumeDirectories::new(host, data_directory)),
             exports: Arc::new(NfsExports::new(host)),
             results,
@@ -114,6 +120,11 @@ impl ClaimedVolumes {
         }
     }
 
+    /// The name of the directory that the current session has named for a claim.
+    pub(super) fn directory_of(&self, claim: &ClaimName) -> Option<&String> {
+        self.wanted.get(claim).map(|(wanted, _)| &wanted.name)
+    }
+
     /// A session has started. It names all claims and all orders again.
     pub(super) fn session_opened(&mut self) {
         for (_, task) in take(&mut self.wanted).into_values() {
@@ -122,29 +133,8 @@ impl ClaimedVolumes {
         self.removals.clear();
     }
 
-    /// Lists the directories for a session.
-    pub(super) fn list(&self, session: u64, tasks: &mut JoinSet<()>) {
-        let host = self.host.clone();
-        let directories = Arc::clone(&self.directories);
-        let results = self.results_sender.clone();
-        bosun_host::spawn_in(tasks, async move {
-            let directories = loop {
-                let directories = Arc::clone(&directories);
-                match host.workers.run(WORKER, move || directories.list()).await {
-                    Ok(listed) => break listed,
-                    Err(error) => tracing::warn!(%error, "cannot list the directories of volumes; retrying"),
-                }
-                sleep(RETRY_AFTER).await;
-            };
-            drop(
-                results
-                    .send(DirectoryResult::Listed { session, directories })
-                    .await,
-            );
-        });
-    }
-
     fn provide(&mut self, claim: ClaimName, wanted: WantedDirectory, tasks: &mut JoinSet<()>) {
+        self.listing.has_directories = true;
         let (host, directories) = (self.host.clone(), Arc::clone(&self.directories));
         let (results, of_claim, directory) = (self.results_sender.clone(), claim.clone(), wanted.clone());
         let task = bosun_host::spawn_in(tasks, async move {
@@ -209,7 +199,8 @@ impl ClaimedVolumes {
         }
     }
 
-    fn remove(&self, removal: VolumeRemoval, session: u64, until: Instant, tasks: &mut JoinSet<()>) {
+    fn remove(&mut self, removal: VolumeRemoval, session: u64, until: Instant, tasks: &mut JoinSet<()>) {
+        let erasure = removal.is_from_bin.then(|| self.bin.begin_erasure());
         let (host, directories) = (self.host.clone(), Arc::clone(&self.directories));
         let (results, emptying) = (
             self.results_sender.clone(),
@@ -229,6 +220,7 @@ impl ClaimedVolumes {
             };
             drop(results.send(result).await);
             emptying.await;
+            drop(erasure);
         });
     }
 }
@@ -281,8 +273,7 @@ impl<R: Runtime> Agent<R> {
             }
             DirectoryResult::Listed { session, directories } => {
                 if session == self.session {
-                    self.outbox.put_directories(directories);
-                    self.after_restore.has_listed_directories = true;
+                    self.handle_listed(directories);
                 }
                 BTreeSet::new()
             }
@@ -319,6 +310,7 @@ impl<R: Runtime> Agent<R> {
         let kept_because = match result {
             Removal::Done => {
                 tracing::info!(volume = removal.name, "removed the directory of a volume");
+                self.claimed_volumes.listing.removed.insert(removal.name.clone());
                 String::new()
             }
             Removal::Kept(problem) => {

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Agent, report_event};
+use crate::node::bin::BinStep;
 use crate::node::gauge::{Gauge, Level};
 use crate::node::pod_usage::{PodFiles, measure};
 use crate::node::pressure::Pressure;
@@ -137,6 +138,9 @@ impl<R: Runtime> Agent<R> {
             evictions.reclaim_at = instant + RECLAIM_INTERVAL;
             self.reclaim(&short, now);
         }
+        if !short.iter().any(|scarce| scarce.is_on_disk()) && self.claimed_volumes.bin.end_shortage() {
+            self.outbox.withdraw_request_for_disk_space();
+        }
         for scarce in short {
             match self.evictions.measuring.get(&scarce) {
                 Some(Measuring::Running) => {}
@@ -181,6 +185,10 @@ impl<R: Runtime> Agent<R> {
         };
         match shortage.decide(measurement, &self.pods.records) {
             Verdict::Wait => None,
+            // Unused images and old output have gone by now. The bin comes after them, because nobody can get its data again.
+            Verdict::Evict(_) | Verdict::EvictionIsUseless if scarce.is_on_disk() && self.awaits_bin(at) => {
+                None
+            }
             Verdict::Evict(candidates) => self.evict_one_of(&candidates, scarce, now),
             Verdict::EvictionIsUseless => {
                 let explanation = format!(
@@ -193,6 +201,17 @@ impl<R: Runtime> Agent<R> {
                 None
             }
         }
+    }
+
+    fn awaits_bin(&mut self, now: Instant) -> bool {
+        if !self.claimed_volumes.listing.has_directories {
+            return false;
+        }
+        let step = self.claimed_volumes.bin.next(now);
+        if step == BinStep::Ask {
+            self.outbox.ask_for_disk_space();
+        }
+        step != BinStep::Exhausted
     }
 
     fn evict_one_of(

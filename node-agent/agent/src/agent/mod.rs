@@ -7,6 +7,7 @@ mod claimed_volumes;
 mod clones;
 mod csi;
 mod devices;
+mod directory_listing;
 mod disk_checks;
 mod eviction;
 mod held_volumes;
@@ -212,6 +213,7 @@ impl<R: Runtime> Agent<R> {
         }
         self.remove_volumes();
         self.begin_clone();
+        self.list_directories_again();
         self.remove_old_outputs(now);
         self.log_links.sweep(&self.pods.records, now);
         while self.request_tasks.try_join_next().is_some() {}
@@ -251,9 +253,8 @@ impl<R: Runtime> Agent<R> {
                 self.node.address = address.to_string();
                 self.fencing.opened();
                 self.node.settings.session_opened();
+                self.list_directories_for_session();
                 self.claimed_volumes.session_opened();
-                self.after_restore.has_listed_directories = false;
-                self.claimed_volumes.list(number, &mut self.request_tasks);
                 self.forget_release_orders();
                 self.report_csi_drivers();
                 self.pods.session_opened();

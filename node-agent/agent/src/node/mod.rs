@@ -1,5 +1,6 @@
 //! The node itself: its Node object, health, pressure and resource usage.
 
+pub(crate) mod bin;
 pub(crate) mod gauge;
 pub(crate) mod health;
 pub(crate) mod image_support;

@@ -64,6 +64,7 @@ pub(crate) fn locate(claimed: &ClaimedVolume) -> VolumeData {
                 namespace: claimed.namespace.clone(),
                 claim: claim.clone(),
                 generation: claimed.generation,
+                is_leaving: claimed.is_leaving,
                 known_path: local.path,
             })
         } else {

@@ -61,6 +61,8 @@ pub(crate) struct Batch {
     pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) volumes: BTreeMap<String, VolumeReport>,
     pub(crate) directories: Vec<VolumeDirectory>,
+    /// A failed report does not repeat it, because the shortage may be over by then.
+    pub(crate) needs_disk_space: bool,
     pub(crate) released_volumes: Vec<ReleasedVolume>,
     pub(crate) csi_drivers: Option<CsiDrivers>,
     pub(crate) expansions: BTreeMap<String, VolumeExpansion>,
@@ -79,6 +81,7 @@ impl Batch {
             && self.csi_drivers.is_none()
             && self.expansions.is_empty()
             && !self.surplus_stopped
+            && !self.needs_disk_space
             && self.network_warnings.is_empty()
     }
 }
@@ -137,6 +140,16 @@ impl Outbox {
     /// Adds the latest list of all directories. It is sent at once, because the pods of a restored cluster wait for it.
     pub(crate) fn put_directories(&self, directories: Vec<VolumeDirectory>) {
         self.change(|waiting| waiting.directories = directories);
+    }
+
+    /// Asks the servers to erase the oldest volume in the node's bin.
+    pub(crate) fn ask_for_disk_space(&self) {
+        self.change(|waiting| waiting.needs_disk_space = true);
+    }
+
+    /// Withdraws that request, unless it was sent.
+    pub(crate) fn withdraw_request_for_disk_space(&self) {
+        self.change(|waiting| waiting.needs_disk_space = false);
     }
 
     /// Adds the answer to an order to release a volume. It is sent at once, because a pod on another node may wait for it.
@@ -232,6 +245,7 @@ struct Waiting {
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
     directories: Vec<VolumeDirectory>,
+    needs_disk_space: bool,
     released_volumes: Vec<ReleasedVolume>,
     csi_drivers: Option<CsiDrivers>,
     /// By the name of the volume.
@@ -283,7 +297,7 @@ impl Waiting {
             self.since.map(lingered),
             (self.csi_drivers.is_some() || !self.expansions.is_empty()).then_some(now),
             (!self.released_volumes.is_empty() || !self.directories.is_empty()).then_some(now),
-            (!self.volumes.is_empty() || self.surplus_stopped).then_some(now),
+            (!self.volumes.is_empty() || self.surplus_stopped || self.needs_disk_space).then_some(now),
         ];
         pods.into_iter().chain(others).flatten().min()
     }
@@ -332,6 +346,7 @@ impl Waiting {
             conditions: take(&mut self.conditions),
             volumes: take(&mut self.volumes),
             directories: take(&mut self.directories),
+            needs_disk_space: take(&mut self.needs_disk_space),
             released_volumes: take(&mut self.released_volumes),
             csi_drivers: self.csi_drivers.take(),
             expansions: take(&mut self.expansions),

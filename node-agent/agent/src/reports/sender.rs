@@ -52,6 +52,7 @@ pub(crate) async fn report(
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
             directories: batch.directories.clone(),
+            needs_disk_space: batch.needs_disk_space,
             released_volumes: batch.released_volumes.clone(),
             csi_drivers: batch.csi_drivers.clone(),
             expanded_volumes: batch.expansions.values().cloned().collect(),

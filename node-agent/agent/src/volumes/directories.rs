@@ -46,6 +46,8 @@ pub(crate) struct WantedDirectory {
     pub(crate) namespace: String,
     pub(crate) claim: String,
     pub(crate) generation: u64,
+    /// The claim is about to get another volume.
+    pub(crate) is_leaving: bool,
     /// Where the directory is, as far as the servers know. Only if they know of none may it be created.
     pub(crate) known_path: String,
 }

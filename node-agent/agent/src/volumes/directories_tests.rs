@@ -44,6 +44,7 @@ impl Node {
             uid: uid.to_owned(),
             claim_uid: claim_uid.to_owned(),
             generation: None,
+            is_from_bin: false,
         };
         self.volumes.remove(&removal, until)
     }
@@ -64,6 +65,7 @@ impl Node {
             uid: "v".to_owned(),
             claim_uid: claim_uid.to_owned(),
             generation: Some(generation),
+            is_from_bin: false,
         };
         self.volumes.remove(
             &removal,
@@ -197,4 +199,32 @@ fn a_damaged_label_keeps_the_data() {
     fs::write(files.with_file_name("label"), "{").unwrap();
     assert!(node.provide_generation("c", 0).unwrap_err().contains("damaged"));
     assert!(!node.removes_generation("c", 0));
+}
+
+#[test]
+fn only_the_claim_of_the_label_says_whether_the_directory_is_being_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let volumes = VolumeDirectories::new(&Host::system(), directory.path());
+    for (claim, is_leaving, expected) in [
+        ("data", false, false),
+        ("data", true, true),
+        ("data.old-1", false, true),
+        ("data", false, false),
+        ("data.old-1", true, false),
+    ] {
+        let wanted = WantedDirectory {
+            name: NAME.to_owned(),
+            claim_uid: "c".to_owned(),
+            claim: claim.to_owned(),
+            is_leaving,
+            ..WantedDirectory::default()
+        };
+        volumes.provide(&wanted).unwrap();
+        let listed = &volumes.list()[0];
+        assert_eq!(
+            (listed.is_leaving, listed.label_seconds > 0),
+            (expected, true),
+            "{claim}"
+        );
+    }
 }

@@ -34,6 +34,9 @@ struct Details {
     claim: String,
     generation: u64,
     former_claim_uids: Vec<String>,
+    /// The only sign of a swap that remains if the new directory is on a node which a restored cluster does not know.
+    #[serde(default)]
+    is_leaving: bool,
 }
 
 impl Label {
@@ -48,6 +51,7 @@ impl Label {
                 claim: wanted.claim.clone(),
                 generation: wanted.generation,
                 former_claim_uids: Vec::new(),
+                is_leaving: wanted.is_leaving,
             }),
         }
     }
@@ -102,6 +106,11 @@ impl Label {
             claim: claim.clone(),
             generation: wanted.generation.max(self.generation()),
             former_claim_uids,
+            is_leaving: if *claim == wanted.claim {
+                wanted.is_leaving
+            } else {
+                self.details.as_ref().is_some_and(|details| details.is_leaving)
+            },
         };
         Some(Self {
             details: Some(details),
@@ -127,17 +136,20 @@ impl Label {
     pub(super) fn describe(&self, disk: &dyn Disk, directory: &Path) -> VolumeDirectory {
         let details = self.details.clone().unwrap_or_default();
         let was_swapped_without_label = self.details.is_none() && self.claim_uid != self.first_claim_uid;
+        let written = disk.modified_seconds(&directory.join(OWNER));
         VolumeDirectory {
             claim_uid: self.claim_uid.clone(),
             namespace: details.namespace,
             claim: details.claim,
             former_claim_uids: self.former_claim_uids(),
             generation: if was_swapped_without_label {
-                disk.modified_seconds(&directory.join(OWNER)).unwrap_or(1)
+                written.unwrap_or(1)
             } else {
                 details.generation
             },
             has_label: self.details.is_some(),
+            label_seconds: written.unwrap_or(0),
+            is_leaving: details.is_leaving,
             ..VolumeDirectory::default()
         }
     }

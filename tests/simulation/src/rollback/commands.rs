@@ -1,16 +1,18 @@
-//! Plays the requests of `bosun volume move`, `restore`, `--abort` and `adopt`, and of `bosun declare-off`.
+//! Plays the requests of `bosun volume move`, `restore`, `--abort`, `adopt` and `undelete`, and of `bosun declare-off`.
 //! docs/design/volume-swap.md has the steps.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_client::PatchKind;
+use bosun_client::{PatchKind, Query};
 use bosun_core::kinds::node::{self, taints};
 use bosun_core::kinds::persistent_volume::{self, HOSTNAME_LABEL};
 use bosun_core::kinds::persistent_volume_claim::{self, COMMAND, REPLACES};
 use bosun_core::kinds::{controller_reference, pod};
-use bosun_core::volumes::generations::ADOPT;
+use bosun_core::volumes::generations::{self, ADOPT, Generation};
 use bosun_core::volumes::maintenance::{self, RENEW, reason};
-use bosun_proto::core_v1::{Node, PersistentVolumeClaim, Pod};
+use bosun_core::volumes::{bin, doubts, reference_to, unclaimed};
+use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta, Preconditions};
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, PAUSE};
 use bosun_proto::{Key, Kind, Object, Resource};
@@ -20,6 +22,7 @@ use tokio::time::{sleep, timeout};
 use super::data::directory_of;
 use super::person::Person;
 use super::view::{CLAIM, INCOMING, View};
+use crate::settings::OBSERVER;
 use crate::workload::{LOOK, manifests};
 use crate::world::Life;
 
@@ -63,7 +66,10 @@ impl Person<'_> {
             let is_readable = targets.contains(&source);
             targets.retain(|target| is_readable && *target != source);
         }
-        if view.newer().is_some() || targets.is_empty() {
+        if view.newer().is_some()
+            || (command == Command::Move && doubts::first(&view.claim).is_some())
+            || targets.is_empty()
+        {
             return;
         }
         if let Some(restored) = &view.incoming {
@@ -184,6 +190,109 @@ impl Person<'_> {
         let key = Key::new(Kind::PersistentVolumeClaim, "default", CLAIM);
         let patch = json!({"metadata": {"annotations": {ADOPT: volume}}});
         self.operator.merge(&key, &patch).await;
+    }
+
+    /// Lets the claim take a directory that another claim of its name has written, as only an administrator may.
+    pub(super) async fn offer(&self, view: &View, newer: &Generation) {
+        let mut volume = view
+            .volume
+            .as_deref()
+            .expect("it has the newer generation")
+            .clone();
+        generations::set_newer(
+            &mut volume,
+            &Generation {
+                is_of_other_claim: false,
+                ..newer.clone()
+            },
+        );
+        // After a conflict, the servers refuse the choice, and the person makes it again.
+        drop(self.client.update(&volume.into(), false).await);
+    }
+
+    /// Gives a claim without a volume the latest unclaimed directory of its name, if there is one. The message promises that claim's data,
+    /// so this is no choice.
+    pub(super) async fn adopt_directory(&self, view: &View) {
+        let volumes = self
+            .client
+            .list_as::<PersistentVolume>(Query::new(Kind::PersistentVolume, ""))
+            .await
+            .unwrap_or_default();
+        let is_of_name = |volume: &&Arc<PersistentVolume>| {
+            persistent_volume::spec(volume)
+                .claim_ref
+                .as_ref()
+                .is_some_and(|former| former.name == CLAIM)
+        };
+        let found = volumes
+            .iter()
+            .filter(|volume| unclaimed::is_found(volume))
+            .filter(is_of_name);
+        let Some(latest) = found.max_by_key(|volume| generations::of(volume)) else {
+            return;
+        };
+        let name = &latest.metadata().name;
+        self.scenario.note(&format!("adopts the directory {name}"));
+        let mut volume = latest.as_ref().clone();
+        let spec = volume.spec.get_or_insert_default();
+        spec.claim_ref = Some(reference_to(&view.claim));
+        spec.storage_class_name = manifests::DEFAULT_CLASS.into();
+        spec.access_modes
+            .clone_from(&persistent_volume_claim::spec(&view.claim).access_modes);
+        spec.capacity.extend(
+            persistent_volume_claim::requested(&view.claim)
+                .map(|size| (persistent_volume::STORAGE.into(), size.clone())),
+        );
+        volume.metadata = Some(ObjectMeta {
+            name: name.clone(),
+            annotations: latest.metadata().annotations.clone(),
+            finalizers: latest.metadata().finalizers.clone(),
+            ..ObjectMeta::default()
+        });
+        generations::set(
+            &mut volume,
+            generations::next(
+                Some(latest),
+                self.operator.machine(OBSERVER).host().clock.wall().into(),
+            ),
+        );
+        self.operator
+            .delete(&latest.key(), &DeleteOptions::default())
+            .await;
+        while !self
+            .client
+            .get(&latest.key())
+            .await
+            .is_err_and(|error| error.is_not_found())
+        {
+            sleep(LOOK).await;
+        }
+        self.operator.create(&volume.into()).await;
+        self.operator
+            .merge(&view.claim.key(), &json!({"spec": {"volumeName": name}}))
+            .await;
+    }
+
+    /// Deletes the claim of the running database by mistake, and follows the advice.
+    pub(super) async fn delete_and_rescue(&self) {
+        let claim = self.view().await.claim;
+        self.scenario.note("deletes the claim, and rescues it");
+        self.scenario.lock().slips += 1;
+        self.operator
+            .delete(&claim.key(), &DeleteOptions::default())
+            .await;
+        self.operator
+            .merge(
+                &claim.key(),
+                &json!({"metadata": {"annotations": {bin::UNDELETE: "true"}}}),
+            )
+            .await;
+        self.wait_for(|view| {
+            view.claim.metadata().uid != claim.metadata().uid
+                && persistent_volume_claim::is_bound(&view.claim)
+        })
+        .await;
+        self.scenario.lock().slips += 1;
     }
 
     /// Says that the machine of a node is off. The request fails if the node has changed meanwhile.

@@ -38,7 +38,13 @@ impl Data {
         let has_run = |life: &&Life| life.member.is_some() && life.end.is_none_or(|(end, _)| end >= since);
         for directory in lives.iter().filter(has_run).map(directory_of) {
             let last_row = self.last_rows.get(&directory).copied().unwrap_or(0);
-            let is_chosen = self.chosen.remove(&directory.1);
+            // The directory of a claim that starts empty by choice has the time at the end of its name.
+            let is_chosen = self.chosen.remove(&directory.1)
+                || (last_row == 0
+                    && directory
+                        .1
+                        .rsplit_once('-')
+                        .is_some_and(|(start, _)| self.chosen.remove(start)));
             if last_row != self.acknowledged && !is_chosen {
                 let why = format!(
                     "{now:?}: the database runs with {directory:?}, which lacks row {}: {:#?}",
@@ -80,6 +86,11 @@ impl Data {
     /// The person deletes the claim of this volume.
     pub(super) fn release(&mut self, volume: &str) {
         self.protected.retain(|(_, name)| name != volume);
+    }
+
+    /// Whether the database has ever run.
+    pub(super) fn has_rows(&self) -> bool {
+        self.acknowledged > 0
     }
 
     /// Whether the volume has rows that the person has not given up.

@@ -29,7 +29,7 @@ use crate::world::{Lives, World, elapsed};
 use crate::{invariants, programs};
 
 /// The longest run, in simulated time. Most take half a minute.
-const DURATION_MAX: Duration = Duration::from_mins(3);
+const DURATION_MAX: Duration = Duration::from_mins(5);
 
 /// What the person, the machines and the invariant share.
 #[derive(Default)]
@@ -37,6 +37,8 @@ struct State {
     data: Data,
     /// When each node that has lost power starts again.
     off_until: BTreeMap<String, Duration>,
+    /// Counts the beginnings and the ends of mistaken deletions. A backup from within one would record that deletion as meant.
+    slips: u32,
     /// What has happened, one line for each step. A failure prints it.
     journal: Vec<String>,
     reached: BTreeSet<RarePath>,

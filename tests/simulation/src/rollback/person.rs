@@ -1,7 +1,7 @@
 //! What the person does: moves and restores the database's claim, loses the cluster, restores a backup, and follows the advice of the
 //! messages. Records each choice that gives up acknowledged rows.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use bosun_core::kinds::{persistent_volume, persistent_volume_claim};
 use bosun_core::volumes::generations::{ADOPT, Generation};
 use bosun_core::volumes::maintenance;
 use bosun_proto::core_v1::Pod;
+use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind, Resource};
 use tokio::time::{sleep, timeout};
 
@@ -33,56 +34,70 @@ pub(super) struct Person<'a> {
     pub(super) client: Client,
     /// After a restore, the person waits for a silent node instead of declaring it off.
     waits_for_nodes: bool,
-    /// The person has gone on without the node that had the last rows. So each generation may lack rows of the other.
-    has_diverged: Cell<bool>,
+    /// A node joins after the first backups.
+    has_late_node: bool,
 }
 
-/// The file of a backup, and when it was complete.
-type Backup = (Duration, Vec<u8>);
+/// When a backup was complete, after how many restores, and its file.
+type Backup = (Duration, usize, Vec<u8>);
 
 /// Does everything, and returns when the database runs again after the last restore.
 pub(super) async fn work(operator: &Operator, scenario: &Scenario) {
     let dice = &operator.dice("rollback");
+    let has_late_node = dice.one_in(4);
     let person = || Person {
         operator,
         scenario,
         dice,
         client: operator.client(0),
         waits_for_nodes: dice.one_in(3),
-        has_diverged: Cell::new(false),
+        has_late_node,
     };
     person().create_claim().await;
-    let backups = RefCell::new(vec![(elapsed(), back_up(operator).await)]);
-    for _ in 0..dice.one_of(&[1, 1, 2]) {
+    let backups = RefCell::new(vec![(elapsed(), 0, back_up(operator).await)]);
+    for line in 0..dice.one_of(&[1, 2, 2, 3]) {
         let person = person();
         tokio::select! {
             biased;
             () = Box::pin(person.use_cluster()) => {}
-            never = Box::pin(keep_backing_up(operator, dice, &backups)) => match never {},
+            never = Box::pin(keep_backing_up(operator, scenario, dice, line, &backups)) => match never {},
         }
-        Box::pin(person.restore_cluster(&backups)).await;
+        Box::pin(person.restore_cluster(line, &backups)).await;
     }
     Box::pin(person().recover()).await;
 }
 
-async fn keep_backing_up(operator: &Operator, dice: &Dice, backups: &RefCell<Vec<Backup>>) -> Infallible {
+async fn keep_backing_up(
+    operator: &Operator,
+    scenario: &Scenario,
+    dice: &Dice,
+    line: usize,
+    backups: &RefCell<Vec<Backup>>,
+) -> Infallible {
     loop {
         sleep(dice.milliseconds(50..=900)).await;
+        let slips = scenario.lock().slips;
         let backup = back_up(operator).await;
-        backups.borrow_mut().push((elapsed(), backup));
+        if slips.is_multiple_of(2) && slips == scenario.lock().slips {
+            backups.borrow_mut().push((elapsed(), line, backup));
+        }
     }
 }
 
 impl Person<'_> {
-    /// Waits for all nodes first, because a node that a backup lacks has to be invited again.
+    /// Waits for the nodes first. A late node is off until then.
     async fn create_claim(&self) {
+        if self.has_late_node {
+            let late = self.operator.shape().node_names().pop().expect("there are nodes");
+            self.cut_power(&late, self.dice.milliseconds(3_000..=6_000));
+        }
         let class = &Key::new(Kind::StorageClass, "", manifests::DEFAULT_CLASS);
         self.operator
             .until_done(|client| async move { client.get(class).await })
             .await;
         let query = Query::new(Kind::Node, "");
-        let nodes = self.operator.shape().nodes;
-        while !(self.client.list(&query).await).is_ok_and(|list| list.items.len() == nodes) {
+        let nodes = self.operator.shape().nodes - usize::from(self.has_late_node);
+        while !(self.client.list(&query).await).is_ok_and(|list| list.items.len() >= nodes) {
             sleep(LOOK).await;
         }
         let mut claim = manifests::claim(None);
@@ -95,7 +110,11 @@ impl Person<'_> {
         Box::pin(self.recover()).await;
         let commands = async {
             for _ in 0..self.dice.within(1..=3) {
-                if self.dice.one_in(4) {
+                if self.dice.one_in(6) {
+                    self.delete_and_rescue().await;
+                    self.scenario.reach(RollbackPath::Rescued);
+                } else if self.dice.one_in(4) && !self.has_late_node {
+                    // If the backup lacked the new node, no disk that the restored cluster knows would have a sign of this swap.
                     self.lose_node_of_database().await;
                     self.run(Command::Restore).await;
                 } else {
@@ -145,11 +164,14 @@ impl Person<'_> {
         self.operator.machine(node).call_for(Care::Reset);
     }
 
-    /// Forgets the backups after the restored one, because they are of another line of history.
-    async fn restore_cluster(&self, backups: &RefCell<Vec<Backup>>) {
+    /// Goes back to any backup, of this line of history or of an earlier one.
+    async fn restore_cluster(&self, line: usize, backups: &RefCell<Vec<Backup>>) {
+        self.scenario.lock().slips = 0;
         let index = self.dice.index(backups.borrow().len());
-        backups.borrow_mut().truncate(index + 1);
-        let (time, backup) = backups.borrow()[index].clone();
+        let (time, line_of_backup, backup) = backups.borrow()[index].clone();
+        if line_of_backup < line {
+            self.scenario.reach(RollbackPath::OtherLine);
+        }
         if self.dice.one_in(3) {
             // The node with the last rows matters most.
             let mut nodes = self.operator.shape().node_names();
@@ -173,6 +195,9 @@ impl Person<'_> {
             if self.are_all_nodes_back(&view) && self.is_working(&view).await {
                 break;
             }
+            if view.nodes.len() < self.operator.shape().nodes && self.scenario.lock().data.has_rows() {
+                self.scenario.reach(RollbackPath::UnknownNode);
+            }
             self.handle_silent_nodes(&view).await;
             // The person reads the messages in any order.
             match (self.dice.below(6), &view.incoming, view.newer()) {
@@ -185,6 +210,10 @@ impl Person<'_> {
                     self.run(Command::of(incoming)).await;
                 }
                 (3 | 4, _, Some(newer)) => self.choose_generation(&view, &newer).await,
+                (5, _, None) if view.doubt().is_some() => self.perhaps_keep(&view).await,
+                (5, _, None) if view.volume.is_none() && self.are_all_nodes_back(&view) => {
+                    self.adopt_directory(&view).await;
+                }
                 _ => {}
             }
             sleep(LOOK).await;
@@ -195,27 +224,31 @@ impl Person<'_> {
         self.scenario.lock().data.chosen.clear();
     }
 
-    /// The message warns that a silent node may have later data. So if it has, declaring it off is the choice of the earlier data.
+    /// Declaring a node off is no choice of data.
     async fn handle_silent_nodes(&self, view: &View) {
         for silent in &view.nodes {
-            let name = &silent.metadata().name;
-            let is_off = !node::is_ready(silent) && !self.scenario.time_off(name).is_zero();
-            if !is_off || !unknown_pods::is_set(silent) || self.waits_for_nodes {
-                continue;
-            }
-            if self.scenario.lock().data.has_last_row_on(name) {
-                self.has_diverged.set(true);
-                self.scenario.reach(RollbackPath::Diverged);
-            }
-            if !node::is_declared_off(silent) {
+            let is_off =
+                !node::is_ready(silent) && !self.scenario.time_off(&silent.metadata().name).is_zero();
+            if is_off
+                && unknown_pods::is_set(silent)
+                && !self.waits_for_nodes
+                && !node::is_declared_off(silent)
+            {
                 self.declare_off(silent).await;
             }
         }
-        if self.has_diverged.get() {
-            self.choose(&view.volume_name());
-            if let Some(newer) = view.newer() {
-                self.choose(&newer.directory);
-            }
+    }
+
+    /// Goes on with the claim's data. Nobody chooses data that they have erased.
+    async fn perhaps_keep(&self, view: &View) {
+        let present = view.volume_name();
+        let has_data = view.volume.is_none() || self.scenario.lock().data.is_protected(&present);
+        let goes_on =
+            self.are_all_nodes_back(view) || (has_data && !self.waits_for_nodes && self.dice.one_in(4));
+        if goes_on && !view.claim.metadata().annotations.contains_key(ADOPT) {
+            self.scenario.reach(RollbackPath::Doubted);
+            self.choose(&present);
+            self.adopt(&present).await;
         }
     }
 
@@ -231,6 +264,9 @@ impl Person<'_> {
             self.adopt(&present).await;
         } else {
             self.scenario.reach(RollbackPath::Adopted);
+            if newer.is_of_other_claim {
+                self.offer(view, newer).await;
+            }
             // This is no choice: the message promises the later data, so following it must cost no row.
             self.adopt(&newer.directory).await;
         }
@@ -249,6 +285,16 @@ impl Person<'_> {
                 self.scenario.reach(RollbackPath::DeletedOldClaim);
                 self.scenario.lock().data.release(volume);
                 self.delete(&old).await;
+                // With a late node, the old directory may be the only sign of the claim's data.
+                if !volume.is_empty() && !self.has_late_node && self.dice.one_in(2) {
+                    self.scenario.note("erases it");
+                    self.operator
+                        .delete(
+                            &Key::new(Kind::PersistentVolume, "", volume),
+                            &DeleteOptions::default(),
+                        )
+                        .await;
+                }
             }
         }
     }
@@ -257,12 +303,16 @@ impl Person<'_> {
         let last_start = self.scenario.lock().off_until.values().max().copied();
         let mut nodes = view.nodes.iter();
         last_start.is_none_or(|start| elapsed() > start + REPORT_TIME)
-            && nodes.all(|found| node::is_ready(found) && !unknown_pods::is_set(found))
+            && nodes.len() == self.operator.shape().nodes
+            && nodes.all(|found| node::is_ready(found) && !unknown_pods::owes_report(found))
     }
 
     /// Whether the database runs with the claim's volume, and no message asks for anything.
     async fn is_working(&self, view: &View) -> bool {
-        if view.incoming.is_some() || view.newer().is_some() || maintenance::condition(&view.claim).is_some()
+        if view.incoming.is_some()
+            || view.newer().is_some()
+            || view.doubt().is_some()
+            || maintenance::condition(&view.claim).is_some()
         {
             return false;
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{node, persistent_volume_claim};
+use bosun_core::volumes::doubts;
 use bosun_core::volumes::generations::{self, Generation};
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::{Kind, Resource};
@@ -61,6 +62,12 @@ impl View {
     /// The directory with later data that a node has reported.
     pub(super) fn newer(&self) -> Option<Generation> {
         generations::newer(self.volume.as_ref()?)
+    }
+
+    /// The reason for which the claim waits for a choice, although no node has reported later data.
+    pub(super) fn doubt(&self) -> Option<&str> {
+        let doubt = doubts::first(&self.claim).filter(|doubt| doubt.status == "True")?;
+        Some(&doubt.reason)
     }
 
     pub(super) fn ready_nodes(&self) -> Vec<String> {

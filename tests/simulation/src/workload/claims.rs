@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use bosun_core::volumes::bin;
+use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::meta_v1::{DeleteOptions, Preconditions};
 use bosun_proto::{Key, Kind, Object};
 use tokio::time::sleep;
@@ -31,7 +33,23 @@ pub(super) async fn renew_claim(operator: &Operator) {
         sleep(Duration::from_millis(least + below(most - least))).await;
         delete(operator, &claim).await;
         let class = (below(3) == 0).then_some(manifests::RETAINING_CLASS);
+        let volume = Key::new(
+            Kind::PersistentVolume,
+            "",
+            format!("pvc-{}", claim.metadata().uid),
+        );
         claim = create_again(operator, &claim, &manifests::claim(class)).await;
+        if below(3) > 0 {
+            erase(operator, &volume).await;
+        }
+    }
+}
+
+/// Takes a volume out of the bin, as `bosun volume erase` does.
+async fn erase(operator: &Operator, key: &Key) {
+    let found = operator.client(0).get_as::<PersistentVolume>("", &key.name).await;
+    if found.is_ok_and(|volume| bin::kept_until(&volume).is_some()) {
+        operator.delete(key, &DeleteOptions::default()).await;
     }
 }
 

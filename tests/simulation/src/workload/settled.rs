@@ -5,6 +5,7 @@ use bosun_core::kinds::cron_job::triggers;
 use bosun_core::kinds::job;
 use bosun_core::kinds::persistent_volume::phase::RELEASED;
 use bosun_core::kinds::persistent_volume::{self, DELETE};
+use bosun_core::volumes::bin;
 use bosun_proto::apps_v1::{Deployment, ReplicaSet, StatefulSet};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Node, NodeCondition, PersistentVolume, Pod, PodTemplateSpec};
@@ -118,10 +119,12 @@ fn is_settled(pod: &Pod) -> bool {
     matches!(phase(pod), "Succeeded" | "Failed") || (phase(pod) == "Running" && !of_job)
 }
 
-/// Whether the claim of a volume is gone, and the data has to follow.
+/// Whether the claim of a volume is gone, and the data has to follow now.
 fn is_to_go(volume: &PersistentVolume) -> bool {
     let policy = &persistent_volume::spec(volume).persistent_volume_reclaim_policy;
-    persistent_volume::status(volume).phase == RELEASED && policy == DELETE
+    persistent_volume::status(volume).phase == RELEASED
+        && policy == DELETE
+        && bin::kept_until(volume).is_none()
 }
 
 fn phase(pod: &Pod) -> &str {

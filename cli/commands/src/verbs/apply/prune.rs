@@ -5,6 +5,7 @@ use crate::command_context::CommandContext;
 use crate::manifest::ManifestObject;
 use crate::output::names::reference;
 use crate::output::terminal::print_line;
+use crate::verbs::data_loss;
 use crate::verbs::shared_options::DryRun;
 use anyhow::Result;
 use bosun_client::Query;
@@ -49,6 +50,8 @@ pub(super) async fn prune(
         .filter(|namespace| !namespace.is_empty())
         .collect();
     for namespace in namespaces {
+        // Read first, because the CronJobs may be pruned, and their backups outlast them.
+        let backup_secrets = data_loss::backup_secrets(&client, namespace).await?;
         for kind in KINDS {
             let query = Query::new(kind, namespace).labels(selector.unwrap_or_default());
             let found = match client.list(&query).await {
@@ -60,10 +63,19 @@ pub(super) async fn prune(
                 found => found?.items,
             };
             for object in found.iter().filter(|object| is_left_over(object, &kept)) {
+                let name = reference(kind, &object.metadata().name);
+                if let Some(cron_job) = backup_secrets
+                    .get(&object.metadata().name)
+                    .filter(|_| kind == Kind::Secret)
+                {
+                    context.terminal.warning(&format!(
+                        "{name} is not pruned, because the backups of cronjob/{cron_job} need it"
+                    ));
+                    continue;
+                }
                 if !dry_run.on() {
                     client.delete(&object.key(), options(object.metadata())).await?;
                 }
-                let name = reference(kind, &object.metadata().name);
                 print_line(&format!("{name} pruned{}", dry_run.suffix()))?;
             }
         }

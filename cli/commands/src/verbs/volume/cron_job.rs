@@ -74,8 +74,7 @@ impl StoredCronJob {
     }
 
     pub(super) fn secret(&self) -> Option<&str> {
-        let secret = self.container()?.env_from.first()?.secret_ref.as_ref()?;
-        Some(&secret.local_object_reference.as_ref()?.name)
+        backups::secret_of(self.0.as_ref()?)
     }
 
     pub(super) fn image(&self) -> Option<&str> {

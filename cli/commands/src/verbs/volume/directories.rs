@@ -1,14 +1,15 @@
-//! Owns `bosun volume directories`: lists the directories on the nodes that no volume names, and deletes one.
+//! Owns `bosun volume directories`: lists the directories on the nodes that no claim has and no bin holds, and deletes one.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{Client, PatchKind};
-use bosun_core::kinds::persistent_volume::{self, DELETE, phase};
-use bosun_core::volumes::{DIRECTORY_OWNER, UnclaimedDirectory, found_volume};
-use bosun_proto::Resource;
+use bosun_core::kinds::persistent_volume::{self, DELETE, RETAIN, phase};
+use bosun_core::volumes::{DIRECTORY_OWNER, UnclaimedDirectory, found_volume, unclaimed};
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::meta_v1::DeleteOptions;
+use bosun_proto::{Key, Kind, Resource};
 use clap::Args as ClapArgs;
 use serde_json::json;
 
@@ -41,7 +42,7 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if let Some(name) = &args.delete {
         return delete(context, client, &find(client, name, args.node.as_deref()).await?).await;
     }
-    let mut table = Table::new(["DIRECTORY", "NODE", "SIZE", "FORMER CLAIM"]);
+    let mut table = Table::new(["DIRECTORY", "NODE", "SIZE", "FORMER CLAIM", "LAST ASSIGNED"]);
     for directory in list(client, args.node.as_deref()).await? {
         table.push(vec![
             directory.generation.directory,
@@ -50,12 +51,15 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
                 .used_bytes
                 .map_or_else(|| "<not measured>".to_owned(), facts::size),
             directory.claim.unwrap_or_else(|| "<unknown>".to_owned()),
+            directory
+                .labelled_at
+                .map_or_else(|| "<unknown>".to_owned(), |time| time.to_string()),
         ]);
     }
     if table.is_empty() {
         context
             .terminal
-            .note("No node reports a directory without a volume.");
+            .note("No node reports a directory without a volume. `bosun volume bin` lists deleted claims.");
         return Ok(());
     }
     print_lines(table.lines(true))?;
@@ -84,25 +88,39 @@ pub(super) async fn find(client: &Client, name: &str, node: Option<&str>) -> Res
     })
 }
 
-/// Creates a volume for the directory, which retains its data.
+/// Creates a volume for the directory, which retains its data. It replaces the volume by which the servers have recorded the directory.
 pub(super) async fn create_volume(
     context: &CommandContext,
     client: &Client,
     directory: &UnclaimedDirectory,
     claim: &PersistentVolumeClaim,
     change: impl FnOnce(&mut PersistentVolume),
-) -> Result<PersistentVolume> {
+) -> Result<()> {
+    let name = &directory.generation.directory;
     let node = client.get_as::<Node>("", &directory.generation.node).await?;
     let mut volume = found_volume(claim, &directory.generation, &node, context.now());
     change(&mut volume);
-    match client.create(&volume.clone().into(), false).await {
-        Err(error) if error.is_already_exists() => bail!(
-            "pv/{} still names the directory, as it was in the cluster's backup; delete the claim of that volume first, which keeps the \
-             later data",
-            volume.metadata().name
-        ),
-        created => created.map(|_| volume).map_err(Into::into),
-    }
+    wait(context, TIMEOUT, "the time for a new volume", async || {
+        match client.create(&volume.clone().into(), false).await {
+            Err(error) if error.is_already_exists() => {}
+            created => return Ok(created.map(|_| Break(()))?),
+        }
+        let stored = match client.get_as::<PersistentVolume>("", name).await {
+            Err(error) if error.is_not_found() => return Ok(Continue(format!("pv/{name} was just deleted"))),
+            stored => stored?,
+        };
+        ensure!(
+            unclaimed::is_found(&stored) && directory.generation.is_of(&stored),
+            "pv/{name} still names the directory, as it was in the cluster's backup; delete the claim of that volume first, which keeps the \
+             later data"
+        );
+        // With another policy, the deletion would erase the directory.
+        if stored.metadata().deletion_timestamp.is_none() && persistent_volume::spec(&stored).persistent_volume_reclaim_policy == RETAIN {
+            client.delete(&stored.key(), DeleteOptions::default()).await?;
+        }
+        Ok(Continue(format!("pv/{name} is being replaced")))
+    })
+    .await
 }
 
 /// Agents delete only the directories of released volumes. So the directory gets a volume whose claim is gone.
@@ -128,9 +146,8 @@ async fn delete(context: &CommandContext, client: &Client, directory: &Unclaimed
             .annotations
             .insert(DIRECTORY_OWNER.into(), directory.claim_uid.clone());
     };
-    let key = create_volume(context, client, directory, &gone, name_owner)
-        .await?
-        .key();
+    create_volume(context, client, directory, &gone, name_owner).await?;
+    let key = Key::new(Kind::PersistentVolume, "", name);
     wait(context, TIMEOUT, "the time for the deletion", async || {
         let volume = client.get_as::<PersistentVolume>("", name).await?;
         let is_released = persistent_volume::status(&volume).phase == phase::RELEASED;

@@ -4,21 +4,25 @@ use crate::output::age;
 use anyhow::Result;
 use bosun_client::Client;
 use bosun_core::volumes::ClaimFacts;
+use bosun_core::volumes::bin::BinEntry;
 use bosun_proto::Time;
 use serde::Deserialize;
 
 /// What the servers know of claims.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Report {
-    pub(super) items: Vec<ClaimFacts>,
+pub(in crate::verbs) struct Report {
+    pub(in crate::verbs) items: Vec<ClaimFacts>,
+    /// Servers of 0.6.0 have none.
+    #[serde(default)]
+    pub(super) bin: Vec<BinEntry>,
     /// The lines of the cluster's history, its own last.
     pub(super) lines: Vec<String>,
     pub(super) is_rehearsal: bool,
 }
 
 impl Report {
-    pub(super) async fn of(client: &Client, namespace: &str) -> Result<Self> {
+    pub(in crate::verbs) async fn of(client: &Client, namespace: &str) -> Result<Self> {
         let path = format!("/apis/bosun.dev/v1/namespaces/{namespace}/claims");
         Ok(serde_json::from_value(client.document(&path).await?)?)
     }

@@ -1,7 +1,8 @@
-//! Owns `bosun volume`: backs up, restores and moves the data of claims. restic owns the format of the backups.
+//! Owns `bosun volume`: backs up, restores, moves and brings back the data of claims. restic owns the format of the backups.
 
 mod adopt;
 mod backup;
+mod bin;
 mod claim_users;
 mod cron_job;
 mod directories;
@@ -34,7 +35,7 @@ const QUIET_WAIT: Duration = Duration::from_secs(3);
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "Examples:\n  bosun volume backup data-db-0 --secret backups --schedule '30 2 * * *'\n  bosun volume snapshots data-db-0\n  \
-                  bosun volume restore data-db-0\n  bosun volume move data-db-0 --to node-2"
+                  bosun volume restore data-db-0\n  bosun volume move data-db-0 --to node-2\n  bosun volume undelete data-db-0"
 )]
 pub struct Args {
     #[command(subcommand)]
@@ -51,9 +52,15 @@ enum Action {
     Restore(restore::Args),
     /// Move the data of a claim to another node
     Move(move_claim::Args),
-    /// Give a claim the later data that a restored cluster does not know
+    /// List the deleted claims whose data is still there
+    Bin(bin::ListArgs),
+    /// Bring back a deleted claim with its data, and the Secret of its backups
+    Undelete(bin::UndeleteArgs),
+    /// Erase the data of a deleted claim now
+    Erase(bin::EraseArgs),
+    /// Choose the data of a claim: that from before a restore, or later data that a restored cluster does not know
     Adopt(adopt::Args),
-    /// List or delete the directories on nodes that no volume names
+    /// List or delete the directories on nodes that no claim has and no bin holds
     Directories(directories::Args),
     /// Run restic on a repository, such as to repair it
     Restic(restic::Args),
@@ -66,6 +73,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Action::Snapshots(args) => Box::pin(snapshots::run(context, args)).await,
         Action::Restore(args) => Box::pin(restore::run(context, args)).await,
         Action::Move(args) => Box::pin(move_claim::run(context, args)).await,
+        Action::Bin(args) => Box::pin(bin::list(context, args)).await,
+        Action::Undelete(args) => Box::pin(bin::undelete(context, args)).await,
+        Action::Erase(args) => Box::pin(bin::erase(context, args)).await,
         Action::Adopt(args) => Box::pin(adopt::run(context, args)).await,
         Action::Directories(args) => Box::pin(directories::run(context, args)).await,
         Action::Restic(args) => Box::pin(restic::run(context, args)).await,
@@ -90,6 +100,17 @@ async fn wait(
         sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// Says that the claim `old` has the data which the claim `name` had until now.
+fn tell_way_back(context: &CommandContext, name: &str, old: &str) {
+    let old = format!("{old} -n {}", context.namespace());
+    context.terminal.note(&format!(
+        "The old volume is kept until you run: bosun delete pvc {old}"
+    ));
+    context.terminal.note(&format!(
+        "To go back to its data, run: bosun volume adopt {name} --from {old}"
+    ));
 }
 
 /// Reads `NAME` or `pvc/NAME`. For clap's `value_parser`.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{StreamReceiver, StreamSender};
+use bosun_core::volumes::doubts;
 use bosun_core::volumes::maintenance::RENEW;
 use bosun_proto::Resource;
 use bosun_proto::api::dialogue_input::Input;
@@ -73,6 +74,9 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 async fn move_to(swap: &Swap<'_>, args: &Args, to: &str) -> Result<()> {
     let name = swap.name;
     swap.check_generation().await?;
+    if let Some(doubt) = doubts::first(&*swap.claim().await?) {
+        bail!("cannot move pvc/{}: {}", swap.name, doubt.message);
+    }
     let typed = format!("bosun volume move {name} --to {to}");
     // Before the claim is read, because the servers may be finishing an interrupted move right now.
     let earlier = swap.interrupted(&typed).await?;

@@ -1,9 +1,13 @@
 //! The parts of the specs of pods that copy data.
 
+use std::collections::BTreeMap;
+
 use bosun_proto::core_v1::{
     Container, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaimVolumeSource,
-    PodSpec, PreferredSchedulingTerm, SecretVolumeSource, Toleration, Volume, VolumeMount, VolumeSource,
+    PodAffinityTerm, PodSpec, PreferredSchedulingTerm, SecretVolumeSource, Toleration, Volume, VolumeMount,
+    VolumeSource,
 };
+use bosun_proto::meta_v1::LabelSelector;
 use bosun_proto::pod_runtime::IMAGE_CLASS;
 
 /// The highest weight of a preference. Source: Kubernetes.
@@ -71,6 +75,28 @@ pub(super) fn tolerate(spec: &mut PodSpec, effect: &str) {
         effect: effect.into(),
         ..Toleration::default()
     });
+}
+
+/// Keeps the pod waiting while a pod with these labels runs, in any namespace and on any node.
+pub(super) fn exclude_in_cluster(spec: &mut PodSpec, match_labels: BTreeMap<String, String>) {
+    let term = PodAffinityTerm {
+        label_selector: Some(LabelSelector {
+            match_labels,
+            ..LabelSelector::default()
+        }),
+        namespace_selector: Some(LabelSelector::default()),
+        // All nodes have the same value.
+        topology_key: "kubernetes.io/os".into(),
+        ..PodAffinityTerm::default()
+    };
+    let anti_affinity = spec
+        .affinity
+        .get_or_insert_default()
+        .pod_anti_affinity
+        .get_or_insert_default();
+    anti_affinity
+        .required_during_scheduling_ignored_during_execution
+        .push(term);
 }
 
 /// Leaves the scheduler only this node.

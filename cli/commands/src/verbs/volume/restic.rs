@@ -1,10 +1,12 @@
 //! Owns `bosun volume restic`, and the Jobs in which other commands run restic. Only pods may reach the repository.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bosun_client::Client;
+use bosun_core::kinds::node::taints::cordon_toleration;
 use bosun_core::volumes::backups::{command, set_variable};
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::{Job, JobSpec};
@@ -18,6 +20,8 @@ use crate::command_context::CommandContext;
 use crate::signals::Stop;
 use crate::verbs::run_command::Follower;
 
+/// The label of a pod that creates a repository, with the digest of its address.
+const CREATES_REPOSITORY: &str = "bosun.dev/creates-repository";
 /// How long a Job may take that reads no data.
 pub(super) const SHORT_TIMEOUT: Duration = Duration::from_mins(5);
 /// How long a Job stays if this program is killed. Other commands may wait for its name.
@@ -89,7 +93,7 @@ pub(super) struct Runner<'a> {
 
 impl Runner<'_> {
     /// Creates the repository unless it exists. Two `restic init` at once would leave two keys, of which only one fits. So the Job is named
-    /// after the repository, and other commands wait for that name. `node` has the data that will be backed up.
+    /// after the repository, and other commands wait for that name. Those of other namespaces wait for the pod. `node` has the data that will be backed up.
     pub(super) async fn create_repository(&self, repository: &Repository, node: Option<&str>) -> Result<u8> {
         let mut spec = repository.pod_spec(command("open_repository\n"), None);
         set_variable(&mut spec.containers[0], "BOSUN_CREATE_REPOSITORY", "true");
@@ -98,13 +102,17 @@ impl Runner<'_> {
             // The first pod of the repository's claim decides where its volume is.
             Some(node) if matches!(repository.location, Location::Folder { .. }) => {
                 pod_specs::require_node(&mut spec, node);
+                spec.tolerations.push(cordon_toleration());
             }
             // That node will need the image anyway.
             Some(node) => pod_specs::prefer_node(&mut spec, node),
             None => {}
         }
+        let labels = BTreeMap::from([(CREATES_REPOSITORY.to_owned(), repository.address_digest.clone())]);
+        pod_specs::exclude_in_cluster(&mut spec, labels.clone());
         let metadata = ObjectMeta {
             name: format!("bosun-repository-{}", repository.address_digest),
+            labels: labels.into_iter().collect(),
             ..ObjectMeta::default()
         };
         self.run(metadata, spec, None).await
@@ -124,7 +132,10 @@ impl Runner<'_> {
             active_deadline_seconds: Some(self.timeout.as_secs().try_into()?),
             ttl_seconds_after_finished: Some(KEPT_SECONDS),
             template: Some(PodTemplateSpec {
-                metadata: None,
+                metadata: Some(ObjectMeta {
+                    labels: metadata.labels.clone(),
+                    ..ObjectMeta::default()
+                }),
                 spec: Some(spec.into()),
             }),
             ..JobSpec::default()

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{LogOptions, Query};
-use bosun_core::kinds::{persistent_volume, persistent_volume_claim};
+use bosun_core::kinds::{persistent_volume, persistent_volume_claim, pod};
 use bosun_core::volumes::backups::{self, set_variable};
-use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::storage_v1::StorageClass;
-use bosun_proto::{Kind, Resource};
+use bosun_proto::{Key, Kind, Resource};
 use clap::Args as ClapArgs;
 
 use super::claim_users::ClaimUsers;
@@ -43,6 +43,12 @@ pub(crate) struct Args {
     /// The node for the data [default: the one that the scheduler would give the claim's pod, preferably the present one]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
+    /// Replace the data although a healthy pod uses it
+    #[arg(long)]
+    force: bool,
+    /// Say what the command would restore, and change nothing
+    #[arg(long, conflicts_with = "abort")]
+    dry_run: bool,
     #[command(flatten)]
     repository: RepositoryArgs,
     #[command(flatten)]
@@ -57,6 +63,17 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     }
     swap.check_generation().await?;
     let namespace = context.namespace();
+    let healthy = healthy_pod(&swap).await?.filter(|_| !args.force);
+    let refusal = healthy.map(|pod| {
+        format!(
+            "pod {pod} is healthy and uses pvc/{} in namespace {namespace}, so a restore would drop its writes since the snapshot. Add --force \
+             if you mean that, or restore into a new claim with `bosun volume restore NEW --from {0}`",
+            args.claim
+        )
+    });
+    if let Some(refusal) = refusal.as_ref().filter(|_| !args.dry_run) {
+        bail!("{refusal}");
+    }
     let source = args.from.as_deref().unwrap_or(&args.claim);
     // The CronJob of another namespace names a Secret that is not here.
     let configured = if source.contains('/') { &args.claim } else { source };
@@ -69,18 +86,66 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     for warning in snapshot_choice::warnings(&snapshots, snapshot, &lines, context.now()) {
         context.terminal.warning(&warning);
     }
+    if args.dry_run {
+        if let Some(refusal) = &refusal {
+            context.terminal.warning(refusal);
+        }
+        return Ok(print_line(&format!(
+            "pvc/{} restored from {} (dry run)",
+            args.claim,
+            describe(context, snapshot)
+        ))?);
+    }
     swap.supervise(Box::pin(restore(&swap, &args, &repository, snapshot)))
         .await
+}
+
+/// The name of a healthy pod that uses the claim. `None` if a person has already begun a restore, which this command repeats.
+async fn healthy_pod(swap: &Swap<'_>) -> Result<Option<String>> {
+    if swap.unfinished().await?.is_some_and(|(incoming, _)| {
+        !persistent_volume_claim::is_restored(&incoming) && incoming.metadata().deletion_timestamp.is_none()
+    }) {
+        return Ok(None);
+    }
+    let namespace = swap.context.namespace();
+    let claim = Key::new(Kind::PersistentVolumeClaim, namespace, swap.name);
+    let pods = swap
+        .client
+        .list_as::<Pod>(Query::new(Kind::Pod, namespace))
+        .await?;
+    // A container that has never failed may be about to pass its readiness probe.
+    let is_starting = |found: &Pod| {
+        pod::container_statuses(found).any(|status| {
+            status.restart_count == 0 && status.state.as_ref().is_some_and(|state| state.running.is_some())
+        })
+    };
+    let is_healthy_user = |found: &&Arc<Pod>| {
+        pod::is_active(found)
+            && (pod::is_ready(found) || is_starting(found))
+            && !pod::is_node_silent(found)
+            && pod::claims_named_by(found).contains(&claim)
+    };
+    Ok(pods
+        .iter()
+        .find(is_healthy_user)
+        .map(|found| found.metadata().name.clone()))
+}
+
+fn describe(context: &CommandContext, snapshot: &Snapshot) -> String {
+    let age = age::short(context.now().millis_since(snapshot.time).max(0) / 1_000);
+    format!(
+        "snapshot {:.8} ({}), which is {age} old",
+        snapshot.id,
+        facts::size(snapshot.bytes)
+    )
 }
 
 async fn restore(swap: &Swap<'_>, args: &Args, repository: &Repository, snapshot: &Snapshot) -> Result<()> {
     let name = swap.name;
     let id = &snapshot.id;
-    let age = age::short(swap.context.now().millis_since(snapshot.time).max(0) / 1_000);
-    swap.context.terminal.note(&format!(
-        "restoring snapshot {id:.8} ({}), which is {age} old",
-        facts::size(snapshot.bytes)
-    ));
+    swap.context
+        .terminal
+        .note(&format!("restoring {}", describe(swap.context, snapshot)));
     let users = ClaimUsers::find(swap).await?;
     let before = match swap.find::<PersistentVolumeClaim>(name).await? {
         Some(claim) => claim,

@@ -21,6 +21,25 @@ pub(super) fn choose<'a>(snapshots: &'a [Snapshot], wanted: &str, lines: &[Strin
             "its latest snapshot {:.8} {PARTIAL}; choose a snapshot with --snapshot, from those that `bosun volume snapshots` lists",
             latest.id
         );
+        let is_later = |other: &&Snapshot| {
+            other.time > latest.time
+                || other
+                    .origin
+                    .generation
+                    .zip(latest.origin.generation)
+                    .is_some_and(|(other, own)| other > own)
+        };
+        if let Some(later) = snapshots.iter().rfind(is_later) {
+            bail!(
+                "line {} has a snapshot with later data than the last one of line {}; choose --snapshot {:.8} of {}, or --snapshot {:.8} of {}",
+                describe_line(later, lines),
+                describe_line(latest, lines),
+                later.id,
+                later.time.whole_seconds(),
+                latest.id,
+                latest.time.whole_seconds()
+            );
+        }
         return Ok(latest);
     }
     let mut matching = snapshots
@@ -155,14 +174,29 @@ mod tests {
                     claim: line.as_ref().map(|_| claim),
                     line,
                     is_live: *uid == "!",
+                    generation: Some(u64::from(*uid == "+")),
                 },
                 ..Snapshot::default()
             }
         };
         let snapshots: Vec<_> = words.iter().enumerate().map(snapshot).collect();
         let lines = ["a".to_owned(), "b".to_owned()];
-        let chosen = choose(&snapshots, LATEST, &lines).unwrap();
-        assert_eq!(chosen.id, expected);
+        // A refusal names the later snapshot first, and then that of the nearest line.
+        let chosen = match (choose(&snapshots, LATEST, &lines), expected.split_once(" or ")) {
+            (Err(refusal), Some((later, nearest))) => {
+                let refusal = refusal.to_string();
+                assert!(
+                    refusal.contains(&format!("choose --snapshot {later} ")),
+                    "{refusal}"
+                );
+                assert!(
+                    refusal.contains(&format!("or --snapshot {nearest} ")),
+                    "{refusal}"
+                );
+                choose(&snapshots, nearest, &lines).unwrap()
+            }
+            (chosen, _) => chosen.inspect(|chosen| assert_eq!(chosen.id, expected)).unwrap(),
+        };
         let warnings = warnings(&snapshots, chosen, &lines, chosen.time);
         assert_eq!(warnings.len(), expected_warnings.len(), "{warnings:?}");
         for (warning, expected) in warnings.iter().zip(expected_warnings) {
@@ -175,13 +209,18 @@ mod tests {
         check("- a a", "2", &[]);
         check("a b b", "2", &[]);
         check("b -", "1", &[]);
-        check("a b a", "1", &["a (ancestor) has a newer snapshot; --snapshot 2"]);
+        check(
+            "a b a",
+            "2 or 1",
+            &["a (ancestor) has a newer snapshot; --snapshot 2"],
+        );
         check(
             "b x x",
-            "0",
+            "2 or 0",
             &["x (other cluster) has a newer snapshot; --snapshot 2"],
         );
-        check("- x", "0", &["--snapshot 1"]);
+        check("- x", "1 or 0", &["--snapshot 1"]);
+        check("a+ b", "0 or 1", &["created again"]);
         check("x y", "1", &["of line y (other cluster)"]);
     }
 

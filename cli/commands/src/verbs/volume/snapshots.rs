@@ -12,11 +12,11 @@ use crate::signals::Stop;
 use anyhow::{Context as _, Result, ensure};
 use bosun_client::Client;
 use bosun_core::volumes::backups::{Origin, command, set_variable};
-use bosun_proto::Time;
+use bosun_proto::{Resource, Time};
 use clap::Args as ClapArgs;
 use serde::Deserialize;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Prints one snapshot on each line. It takes no lock, because a dead machine may have left one.
 const SCRIPT: &str = "open_repository\n\
@@ -100,13 +100,30 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
-/// Says how to remove the snapshots that no backup of this cluster expires. `options` name the repository.
+/// Says how to remove the snapshots that no backup of this cluster expires. `options` name the repository. It leaves out the last one of
+/// each claim and generation in a line, which may be the only copy of that data.
 fn removal_notes(snapshots: &[Snapshot], own: Option<&String>, options: &str) -> Vec<String> {
     let mut others: BTreeMap<Option<&String>, Vec<&str>> = BTreeMap::new();
+    let mut seen = BTreeSet::new();
     for snapshot in snapshots
         .iter()
+        .rev()
         .filter(|snapshot| snapshot.origin.line.as_ref() != own)
     {
+        let Origin {
+            line,
+            claim,
+            generation,
+            ..
+        } = &snapshot.origin;
+        if seen.insert((
+            &snapshot.host,
+            line,
+            claim.as_ref().map(|claim| &claim.metadata().uid),
+            generation,
+        )) {
+            continue;
+        }
         others
             .entry(snapshot.origin.line.as_ref())
             .or_default()
@@ -114,7 +131,7 @@ fn removal_notes(snapshots: &[Snapshot], own: Option<&String>, options: &str) ->
     }
     let note = |(line, ids): (Option<&String>, Vec<&str>)| {
         format!(
-            "This cluster does not expire the snapshots of line {}. If no cluster needs them: bosun volume restic {options} -- forget --prune {}",
+            "This cluster does not expire the snapshots of line {}. To keep only the last ones: bosun volume restic {options} -- forget --prune {}",
             line.map_or("<unknown>", String::as_str),
             ids.join(" ")
         )
@@ -189,5 +206,38 @@ impl Snapshot {
             id: Some(listed.id).filter(|id| id.is_ascii() && id.len() >= 8)?,
             host: listed.hostname,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_note_offers_the_last_snapshot_of_a_generation() {
+        let history = [
+            ("a", 1),
+            ("a", 1),
+            ("a", 2),
+            ("a", 2),
+            ("x", 1),
+            ("b", 1),
+            ("b", 1),
+        ];
+        let snapshot = |(position, (line, generation)): (usize, (&str, u64))| Snapshot {
+            id: format!("{position:08}"),
+            origin: Origin {
+                line: Some(line.to_owned()),
+                generation: Some(generation),
+                ..Origin::default()
+            },
+            ..Snapshot::default()
+        };
+        let snapshots: Vec<_> = history.into_iter().enumerate().map(snapshot).collect();
+        let notes = removal_notes(&snapshots, Some(&"b".to_owned()), "");
+        assert!(
+            matches!(&notes[..], [note] if note.ends_with("--prune 00000002 00000000")),
+            "{notes:?}"
+        );
     }
 }

@@ -214,7 +214,7 @@ impl<'a> Swap<'a> {
     }
 
     /// The incoming claim, and the command that has created it.
-    async fn unfinished(&self) -> Result<Option<(Arc<PersistentVolumeClaim>, String)>> {
+    pub(super) async fn unfinished(&self) -> Result<Option<(Arc<PersistentVolumeClaim>, String)>> {
         let name = self.incoming_name();
         let Some(incoming) = self.find::<PersistentVolumeClaim>(&name).await? else {
             return Ok(None);
@@ -466,11 +466,11 @@ impl<'a> Swap<'a> {
     /// Says where the data is that the claim had before the swap.
     pub(super) fn tell_old_claim(&self, before: &PersistentVolumeClaim, incoming: &PersistentVolumeClaim) {
         if persistent_volume_claim::is_bound(before) {
-            self.context.terminal.note(&format!(
-                "The old volume is kept until you run: bosun delete pvc {} -n {}",
-                maintenance::old_claim_name(self.name, incoming),
-                self.context.namespace()
-            ));
+            super::tell_way_back(
+                self.context,
+                self.name,
+                &maintenance::old_claim_name(self.name, incoming),
+            );
         }
     }
 }

@@ -19,7 +19,7 @@ const SERVER_DIRECTORY: &str = "/var/lib/bosun/server";
 const PRIVATE_SERVER_DIRECTORY: &str = "/var/lib/private/bosun/server";
 
 /// The directory of volumes, in that of the agent.
-const VOLUMES: &str = "persistent-volumes";
+pub(super) const VOLUMES: &str = "persistent-volumes";
 
 /// The data directories of both services, with their settings.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Lets the agent in, starts it, and waits until its node is Ready.
 
-use super::data_directories::AGENT_DIRECTORY;
+use super::data_directories::{AGENT_DIRECTORY, VOLUMES};
 use super::progress::wait_for;
 use super::role::{Role, agent_client, explain, own_node, require_own_node};
 use super::set_up::SetUp;
@@ -78,6 +78,12 @@ impl SetUp<'_> {
             node_name: self.wanted.name.clone(),
             change: Change::Replace.into(),
             proof,
+            volume_directories: self
+                .context
+                .host
+                .disk
+                .list(&Path::new(AGENT_DIRECTORY).join(VOLUMES))
+                .unwrap_or_default(),
             ..ChangeNodeRequest::default()
         }
     }

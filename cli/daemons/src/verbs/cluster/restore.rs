@@ -209,7 +209,7 @@ impl Restore {
             .iter()
             .filter(|claim| claim.node.is_some() && is_wanted(&claim.namespace));
         add(
-            "Restore each claim whose disk is lost:",
+            "Restore each claim whose disk is lost. If its machine is back, `bosun status` says whether the claim needs anything:",
             claims.map(ClaimFacts::restore_step).collect(),
         );
         parts.push(match self.from.rehearsal {

@@ -9,14 +9,14 @@ use bosun_core::kinds::{external_deletion, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::{
-    best_volume, bind, choose_class, clones, disk_bytes, gets_volume_with_pod, provisioning, taken_bytes,
-    why_unbound, with_volume,
+    best_volume, bin, bind, choose_class, clones, disk_bytes, gets_volume_with_pod, provisioning,
+    taken_bytes, why_unbound, with_volume,
 };
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
-use super::volume::retain_if_lost;
+use super::volume::prepare_release;
 
 pub(super) fn reconcile(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, now: Time) -> Plan {
     let mut plan = Plan::default();
@@ -27,10 +27,10 @@ pub(super) fn reconcile(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>,
             .finalizers
             .iter()
             .any(|finalizer| finalizer == PROTECTION);
-        if is_protected && !is_in_use(snapshot, claim) {
+        if is_protected && !is_in_use(snapshot, claim) && !bin::is_being_rescued(snapshot, claim) {
             plan.writes
                 .push(deletion::without_finalizers(&stored, &[PROTECTION]));
-            retain_if_lost(snapshot, claim, &mut plan);
+            prepare_release(snapshot, claim, &mut plan);
         }
         return plan;
     }
@@ -72,6 +72,13 @@ fn completed(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> PersistentVo
 /// Binds a claim that has no volume, unless the scheduler does that.
 fn find_volume(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, now: Time, plan: &mut Plan) {
     let (key, uid) = (claim.key(), &claim.metadata().uid);
+    if claim
+        .metadata()
+        .annotations
+        .contains_key(persistent_volume_claim::ADOPT)
+    {
+        return;
+    }
     if let Some(provisioner) = provisioning::awaited_provisioner(snapshot, claim) {
         // Only the scheduler knows whether a free volume suits the claim's pod.
         let volume = best_volume(snapshot, claim).filter(|volume| {

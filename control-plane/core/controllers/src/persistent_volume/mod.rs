@@ -13,6 +13,7 @@ use bosun_core::event;
 use bosun_core::kinds::{persistent_volume, persistent_volume_claim, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot};
+use bosun_core::volumes::bin;
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
@@ -53,6 +54,18 @@ impl Controller for PersistentVolumeController {
             }
             Kind::StorageClass => waiting_claims(snapshot),
             Kind::Pod => released_claims(change, snapshot),
+            // It ends the rescue of its claims.
+            Kind::Namespace
+                if change
+                    .new
+                    .as_ref()
+                    .is_some_and(|new| new.metadata().deletion_timestamp.is_some()) =>
+            {
+                snapshot
+                    .list(Kind::PersistentVolumeClaim, Some(&change.key.name))
+                    .map(Object::key)
+                    .collect()
+            }
             Kind::Node if change.new.is_none() => {
                 let volumes = snapshot.all::<PersistentVolume>(None);
                 let orphaned = volumes.filter(|volume| {
@@ -80,7 +93,7 @@ impl Controller for PersistentVolumeController {
     }
 }
 
-/// The claims that wait for a volume, if this one is free now. If it is gone, the claim that has lost it, and those that wait for
+/// The claims that wait for a volume, if this one is free now. If it is gone or in the bin, the claim that has lost it, and those that wait for
 /// room to grow.
 fn claims_touched_by_volume(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let volume = |object: Option<&Object>| object.and_then(PersistentVolume::from_object).cloned();
@@ -93,7 +106,7 @@ fn claims_touched_by_volume(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
             &claim.name,
         ))
     };
-    match new {
+    match new.filter(|new| bin::kept_until(new).is_none()) {
         None => {
             let claims = snapshot.all::<PersistentVolumeClaim>(None);
             let growing = claims.filter(|claim| persistent_volume_claim::is_growing(claim));

@@ -7,12 +7,14 @@ use bosun_core::kinds::persistent_volume::{self, DELETE, DIRECTORY_FINALIZER, PR
 use bosun_core::kinds::{node, persistent_volume_claim};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
-use bosun_core::volumes::ephemeral;
 use bosun_core::volumes::holders::is_held;
-use bosun_core::volumes::set_phase;
+use bosun_core::volumes::{bin, doubts, ephemeral, set_phase, volume_of};
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
+
+/// How often an expired volume in the bin checks whether it may go.
+const REPORT_WAIT_SECONDS: i64 = 60;
 
 pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now: Time) -> Plan {
     let mut plan = Plan::default();
@@ -27,9 +29,26 @@ pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now
     }
     if new_phase != persistent_volume::status(volume).phase {
         set_phase(&mut next, new_phase, now);
+        if new_phase == phase::RELEASED && persistent_volume::status(volume).phase == phase::BOUND {
+            bin::put(snapshot, &mut next, now);
+        }
     }
     let is_ending = volume.metadata().deletion_timestamp.is_some();
-    let wants_removal = new_phase == phase::RELEASED && deletes_directory(&next);
+    // After a restore of the cluster, the node may report that the lost cluster has taken the volume out of the bin.
+    let until_report = |end: Time| {
+        if doubts::awaits_report(snapshot, volume) || bin::why_needed(snapshot, volume).is_some() {
+            end.max(now.plus_seconds(REPORT_WAIT_SECONDS))
+        } else {
+            end
+        }
+    };
+    let kept_until = bin::kept_until(&next)
+        .map(until_report)
+        .filter(|end| now < *end && !is_ending);
+    if let Some(end) = kept_until {
+        plan.requeue_at(end);
+    }
+    let wants_removal = new_phase == phase::RELEASED && deletes_directory(&next) && kept_until.is_none();
     let next = Object::from(next);
     if wants_removal && !is_ending {
         // From now on, nothing can stop the removal, so that agents may hear of it at any time.
@@ -57,20 +76,21 @@ pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now
     plan
 }
 
-/// Keeps the data of a claim that goes now, if its node is lost. The node may be back when the volume's own turn comes.
-pub(super) fn retain_if_lost(snapshot: &Snapshot, claim: &PersistentVolumeClaim, plan: &mut Plan) {
-    let name = &persistent_volume_claim::spec(claim).volume_name;
-    let Some(volume) = snapshot.find::<PersistentVolume>("", name) else {
+/// Records a claim that goes now for the bin, and keeps its data if its node is lost. When the volume's own turn comes, the claim is
+/// gone, and the node may be back.
+pub(super) fn prepare_release(snapshot: &Snapshot, claim: &PersistentVolumeClaim, plan: &mut Plan) {
+    let Some(volume) = volume_of(snapshot, claim) else {
         return;
     };
-    let owner = persistent_volume::spec(volume).claim_ref.as_ref();
-    if owner.is_some_and(|owner| owner.uid == claim.metadata().uid)
-        && deletes_directory(volume)
+    let mut prepared = volume.as_ref().clone();
+    bin::remember(snapshot, &mut prepared, claim);
+    if deletes_directory(volume)
         && let Some(reason) = why_lost(snapshot, volume)
     {
-        let mut retained = volume.as_ref().clone();
-        retain(&mut retained, &reason, plan);
-        plan.writes.push(Write::replace(&volume.clone().into(), retained));
+        retain(&mut prepared, &reason, plan);
+    }
+    if prepared != **volume {
+        plan.writes.push(Write::replace(&volume.clone().into(), prepared));
     }
 }
 
@@ -101,7 +121,8 @@ fn deletes_directory(volume: &PersistentVolume) -> bool {
 
 /// Why the data of a volume whose claim is gone is kept, although its policy says otherwise.
 fn why_data_stays(snapshot: &Snapshot, volume: &PersistentVolume) -> Option<String> {
-    if persistent_volume::is_being_removed(volume) {
+    // Otherwise a claim of any namespace could keep a volume in the bin for ever.
+    if persistent_volume::is_being_removed(volume) || bin::kept_until(volume).is_some() {
         return None;
     }
     let name = &volume.metadata().name;

@@ -5,11 +5,13 @@
 
 mod adoption;
 mod incoming;
+mod rescue;
 mod swap;
 
-use bosun_core::kinds::persistent_volume_claim;
+use bosun_core::kinds::persistent_volume_claim::{self, condition};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
+use bosun_core::volumes::bin;
 use bosun_core::volumes::generations::{self, NEWER};
 use bosun_core::volumes::maintenance::{self, INCOMING_SUFFIX, MAINTENANCE};
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimCondition};
@@ -42,8 +44,9 @@ impl Controller for VolumeSwapController {
         match key.kind {
             Kind::PersistentVolumeClaim => {
                 let new = change.new.as_ref();
-                let is_adopting =
-                    new.is_some_and(|new| new.metadata().annotations.contains_key(generations::ADOPT));
+                let has_request =
+                    |name: &str| new.is_some_and(|new| new.metadata().annotations.contains_key(name));
+                let is_adopting = has_request(generations::ADOPT) || has_request(bin::UNDELETE);
                 let replaced = key
                     .name
                     .strip_suffix(INCOMING_SUFFIX)
@@ -78,7 +81,10 @@ impl Controller for VolumeSwapController {
             incoming: snapshot.find_key::<PersistentVolumeClaim>(&incoming_key),
             now,
         };
-        let obstacle = match adoption::decide(&swap).or_else(|| incoming::decide(&swap)) {
+        let obstacle = match rescue::decide(&swap)
+            .or_else(|| adoption::decide(&swap))
+            .or_else(|| incoming::decide(&swap))
+        {
             Some(Ok(committed)) => return committed,
             Some(Err(obstacle)) => Some(obstacle),
             None => None,
@@ -111,11 +117,6 @@ impl Controller for VolumeSwapController {
     }
 }
 
-fn condition<'a>(claim: &'a PersistentVolumeClaim, name: &str) -> Option<&'a PersistentVolumeClaimCondition> {
-    let mut conditions = persistent_volume_claim::status(claim).conditions.iter();
-    conditions.find(|condition| condition.r#type == name)
-}
-
 /// Gives the claim the condition that names the obstacle, or removes the condition.
 fn set_condition(claim: &mut PersistentVolumeClaim, name: &str, obstacle: Option<Obstacle>, now: Time) {
     let stored = condition(claim, name);
@@ -127,10 +128,9 @@ fn set_condition(claim: &mut PersistentVolumeClaim, name: &str, obstacle: Option
         reason: reason.into(),
         message,
     });
-    if wanted.as_ref() != stored {
-        let conditions = &mut claim.status.get_or_insert_default().conditions;
-        conditions.retain(|condition| condition.r#type != name);
-        conditions.extend(wanted);
+    match wanted {
+        Some(wanted) => persistent_volume_claim::set_condition(claim, wanted),
+        None => persistent_volume_claim::remove_condition(claim, name),
     }
 }
 

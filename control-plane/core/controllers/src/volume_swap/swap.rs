@@ -9,7 +9,7 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::generations::{self, Generation};
 use bosun_core::volumes::maintenance::{self, MAINTENANCE, reason};
-use bosun_core::volumes::{hand_over, holders, reference_to, with_volume};
+use bosun_core::volumes::{doubts, hand_over, holders, reference_to, volume_of, with_volume};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::ObjectMeta;
@@ -44,7 +44,9 @@ impl Swap<'_> {
         let mut message = format!("the claim has volume {} now", new.metadata().name);
         new.spec.get_or_insert_default().claim_ref = Some(reference_to(self.claim));
         if persistent_volume::is_provisioned(&new) {
-            generations::set(&mut new, generations::next(old.map(AsRef::as_ref), self.now));
+            let number = generations::next(old.map(AsRef::as_ref), self.now)
+                .max(generations::next(Some(&new), self.now));
+            generations::set(&mut new, number);
         }
         if let Some(old) = old {
             if persistent_volume::spec(old).persistent_volume_reclaim_policy == RETAIN {
@@ -78,6 +80,7 @@ impl Swap<'_> {
         settled.metadata_mut().annotations.remove(generations::ADOPT);
         set_condition(&mut settled, MAINTENANCE, None, self.now);
         set_condition(&mut settled, generations::CONDITION, None, self.now);
+        doubts::end(&mut settled);
         settled
     }
 
@@ -159,12 +162,8 @@ impl Swap<'_> {
             .collect()
     }
 
-    /// Any claim can name any volume. Only the volume says which claim has it.
     pub(super) fn volume_of(&self, claim: &PersistentVolumeClaim) -> Option<&Arc<PersistentVolume>> {
-        let name = &persistent_volume_claim::spec(claim).volume_name;
-        let volume = self.snapshot.find::<PersistentVolume>("", name)?;
-        let owner = persistent_volume::spec(volume).claim_ref.as_ref()?;
-        (owner.uid == claim.metadata().uid).then_some(volume)
+        volume_of(self.snapshot, claim)
     }
 
     pub(super) fn is_ready(&self, name: &str) -> bool {

@@ -7,10 +7,9 @@ use bosun_proto::core_v1::Node;
 use super::super::pod_requirements::PodRequirements;
 use super::Objection;
 
-/// A cordoned node. Tolerating its taint does not help: cordoning means that no new pod starts there, except for those of
-/// DaemonSets.
+/// A cordoned node. Tolerating all taints does not help: only pods of DaemonSets start there, and pods that name its taint.
 pub(super) fn explain_unschedulable(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
-    let is_cordoned = node::spec(node).unschedulable && !requirements.is_daemon;
+    let is_cordoned = node::spec(node).unschedulable && !requirements.ignores_cordon;
     is_cordoned.then_some(Objection::Borrowed("node(s) were unschedulable"))
 }
 

@@ -1,12 +1,14 @@
 //! Decides whether somebody may do something.
 
 use bosun_proto::access_v1::User;
+use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::rbac_v1::PolicyRule;
 use bosun_proto::{Kind, Resource};
 
 use super::held_roles::{held_roles, rules_of_role};
 use super::{AccessRequest, AccessTarget, MASTERS, Subject, Verdict, allows, default_roles, rule};
 use crate::state::Snapshot;
+use crate::volumes::bin;
 
 /// Whether somebody may do something.
 ///
@@ -30,8 +32,32 @@ pub fn decide(snapshot: &Snapshot, subject: &Subject, request: &AccessRequest<'_
         None if is_own_object(snapshot, subject, request) => Verdict::Allowed {
             reason: "the object describes who asks".to_owned(),
         },
-        None => Verdict::Denied,
+        None => deletion_of_former_claim(snapshot, request)
+            .map_or(Verdict::Denied, |instead| decide(snapshot, subject, &instead)),
     }
+}
+
+/// Whoever may delete a claim may also erase its volume in the bin. Returns the request that decides instead of this one.
+fn deletion_of_former_claim<'a>(
+    snapshot: &'a Snapshot,
+    request: &AccessRequest<'_>,
+) -> Option<AccessRequest<'a>> {
+    let AccessTarget::Object(object) = request.target else {
+        return None;
+    };
+    if *request != AccessRequest::on_kind("delete", Kind::PersistentVolume, "", object.name) {
+        return None;
+    }
+    let volume = snapshot
+        .find::<PersistentVolume>("", object.name)
+        .filter(|volume| bin::kept_until(volume).is_some())?;
+    let claim = bin::former_claim(snapshot, volume)?;
+    Some(AccessRequest::on_kind(
+        "delete",
+        Kind::PersistentVolumeClaim,
+        &claim.namespace,
+        &claim.name,
+    ))
 }
 
 fn is_own_object(snapshot: &Snapshot, subject: &Subject, request: &AccessRequest<'_>) -> bool {

@@ -1,6 +1,6 @@
 //! The taints that follow from a node's conditions and spec. Source: Kubernetes' taints by condition.
 
-use bosun_proto::core_v1::{Node, Taint};
+use bosun_proto::core_v1::{Node, Taint, Toleration};
 use bosun_proto::node_loss::{DECLARED_OFF, OUT_OF_SERVICE, SHUTTING_DOWN};
 use bosun_proto::scalars::Time;
 
@@ -126,4 +126,14 @@ fn is_ours(taint: &Taint) -> bool {
     let key = taint.key.as_str();
     [NOT_READY, UNREACHABLE, UNSCHEDULABLE].contains(&key)
         || BY_CONDITION.iter().any(|(_, ours)| *ours == key)
+}
+
+/// The toleration by which a pod may start on a cordoned node. One without a key does not count, because many charts tolerate everything.
+pub fn cordon_toleration() -> Toleration {
+    Toleration {
+        key: UNSCHEDULABLE.into(),
+        operator: "Exists".into(),
+        effect: "NoSchedule".into(),
+        ..Toleration::default()
+    }
 }

@@ -6,6 +6,26 @@ use bosun_proto::core_v1::{Node, NodeCondition};
 use crate::kinds::node;
 
 const CONDITION: &str = "bosun.dev/UnknownPods";
+/// A restore sets this condition as well. Only the node's report ends it, because a machine that is off still has its disk.
+const UNKNOWN_DIRECTORIES: &str = "bosun.dev/UnknownDirectories";
+/// The condition of the settings' namespace after a node with unknown directories was deleted or replaced.
+pub(crate) const DIRECTORIES_LOST: &str = "bosun.dev/DirectoriesLost";
+
+/// Whether the node has not reported its directories since the restore.
+pub fn has_unknown_directories(node: &Node) -> bool {
+    node::condition(node, UNKNOWN_DIRECTORIES).is_some()
+}
+
+/// Whether the servers wait for the report that an agent owes after a restore.
+pub fn owes_report(node: &Node) -> bool {
+    is_set(node) || has_unknown_directories(node)
+}
+
+/// Removes both conditions, because the agent has reported.
+pub fn note_report(node: &mut Node) {
+    clear(node);
+    node::conditions::remove(node, UNKNOWN_DIRECTORIES);
+}
 
 /// Whether the node has the condition.
 pub fn is_set(node: &Node) -> bool {
@@ -17,6 +37,18 @@ pub fn is_set(node: &Node) -> bool {
 /// An earlier `bosun declare-off` no longer counts, because the machine may have come back after the backup.
 pub fn set(node: &mut Node) {
     node::taints::forget_declared_off(node);
+    if !has_unknown_directories(node) {
+        node.status
+            .get_or_insert_default()
+            .conditions
+            .push(NodeCondition {
+                r#type: UNKNOWN_DIRECTORIES.into(),
+                status: "True".into(),
+                reason: "Restored".into(),
+                message: "the node may have data of claims that the restored cluster does not know".into(),
+                ..NodeCondition::default()
+            });
+    }
     if is_set(node) {
         return;
     }

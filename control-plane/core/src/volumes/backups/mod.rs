@@ -3,6 +3,8 @@
 
 mod origin;
 
+use std::sync::Arc;
+
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, Job, JobSpec};
 use bosun_proto::core_v1::{
@@ -10,10 +12,12 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::volumes::{PROVISIONED_BY, csi_source};
 use ring::digest::{SHA256, digest};
+use serde::Deserialize;
 
+pub(super) use self::origin::without_binding;
 pub use self::origin::{Origin, line_tag, size_tags};
-use super::{clones, lines};
-use crate::kinds::{controller_of, cron_job, job, persistent_volume, persistent_volume_claim};
+use super::{BACKUP_OF, clones, generations, lines};
+use crate::kinds::{controller_of, cron_job, job, node, persistent_volume, persistent_volume_claim};
 use crate::state::Snapshot;
 
 /// The whole command of a container that gets the script.
@@ -53,6 +57,60 @@ pub(crate) fn has_retired_script(container: &Container) -> bool {
 /// The spec of a CronJob's pods.
 pub fn pod_spec_of(cron_job: &CronJob) -> Option<&PodSpec> {
     template_spec(cron_job::spec(cron_job).job_template.as_ref()?.spec.as_deref()?)
+}
+
+/// The CronJobs that back up a claim.
+pub fn cron_jobs_of<'a>(
+    snapshot: &'a Snapshot,
+    claim: &'a PersistentVolumeClaim,
+) -> impl Iterator<Item = &'a Arc<CronJob>> {
+    let metadata = claim.metadata();
+    let all = snapshot.all::<CronJob>(Some(&metadata.namespace));
+    all.filter(|found| found.metadata().annotations.get(BACKUP_OF) == Some(&metadata.name))
+}
+
+/// The name of the Secret with the address and the password of the repository, if the CronJob backs up a claim with restic.
+pub fn secret_of(cron_job: &CronJob) -> Option<&str> {
+    let container = pod_spec_of(cron_job)?.containers.first()?;
+    let secret = container
+        .env_from
+        .first()?
+        .secret_ref
+        .as_ref()?
+        .local_object_reference
+        .as_ref()?;
+    let is_restic = cron_job.metadata().annotations.contains_key(BACKUP_OF)
+        && variable(container, KEEP_VARIABLE).is_some();
+    is_restic.then_some(&secret.name)
+}
+
+/// The template of a pod that reads the repository of this CronJob. Its termination message is a [`LatestGeneration`], or `null`.
+pub fn reading_template(cron_job: &CronJob) -> Option<PodTemplateSpec> {
+    secret_of(cron_job)?;
+    let mut template = cron_job::spec(cron_job)
+        .job_template
+        .as_ref()?
+        .spec
+        .as_ref()?
+        .template
+        .clone()?;
+    let spec = template.spec.as_mut()?;
+    spec.restart_policy = "OnFailure".into();
+    spec.tolerations.push(node::taints::cordon_toleration());
+    spec.volumes.retain(|volume| volume.name != DATA_VOLUME);
+    let container = &mut spec.containers[0];
+    container.volume_mounts.retain(|mount| mount.name != DATA_VOLUME);
+    container.command = command(include_str!("latest_generation.sh"));
+    Some(template)
+}
+
+/// The snapshot of a claim with the highest generation.
+#[derive(Debug, Deserialize)]
+pub struct LatestGeneration {
+    /// Its short id.
+    pub id: String,
+    /// As in [`Origin`].
+    pub generation: u64,
 }
 
 fn template_spec(job: &JobSpec) -> Option<&PodSpec> {
@@ -111,7 +169,12 @@ pub fn complete(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplate
         line: Some(line.clone()),
         is_live: volume.map_or(reads_claim(spec), |volume| is_live(spec, volume)),
         claim: claim.map(|claim| claim.as_ref().clone()),
+        generation: claim.map(|claim| generations::among_claims(claim, volume.map(AsRef::as_ref))),
     };
+    // The last backup of a machine is made after its drain.
+    if volume.is_some_and(|volume| persistent_volume::only_node(volume).is_some()) {
+        spec.tolerations.push(node::taints::cordon_toleration());
+    }
     let container = &mut spec.containers[0];
     container.command = command(include_str!("backup.sh"));
     set_variable(container, TAGS_VARIABLE, &origin.tags().join(","));

@@ -11,6 +11,7 @@ use crate::kinds::persistent_volume_claim;
 const LINE: &str = "line=";
 const LIVE: &str = "live";
 const CLAIM: &str = "claim=";
+const GENERATION: &str = "generation=";
 /// Annotations with these beginnings describe a binding or an apply, and not the claim.
 const OTHER_ANNOTATIONS: [&str; 5] = [
     "bosun.dev/",
@@ -31,6 +32,8 @@ pub struct Origin {
     pub is_live: bool,
     /// The claim, with what its manifest may have, and its uid and creation time.
     pub claim: Option<PersistentVolumeClaim>,
+    /// The [generation](crate::volumes::generations::among_claims) of the data.
+    pub generation: Option<u64>,
 }
 
 impl Origin {
@@ -41,6 +44,7 @@ impl Origin {
         Self {
             line: value(LINE).map(str::to_owned),
             is_live: tags.iter().any(|tag| tag == LIVE),
+            generation: value(GENERATION).and_then(|number| number.parse().ok()),
             claim: claim.and_then(|json| serde_json::from_slice(&json).ok()),
         }
     }
@@ -49,6 +53,7 @@ impl Origin {
     pub fn tags(&self) -> Vec<String> {
         let mut tags = Vec::from_iter(self.line.as_deref().map(line_tag));
         tags.extend(self.is_live.then(|| LIVE.to_owned()));
+        tags.extend(self.generation.map(|number| format!("{GENERATION}{number}")));
         if let Some(claim) = &self.claim {
             let json = serde_json::to_vec(&without_binding(claim)).expect("objects are JSON");
             tags.extend([
@@ -76,7 +81,8 @@ pub fn size_tags(claim: &PersistentVolumeClaim) -> String {
     )
 }
 
-fn without_binding(claim: &PersistentVolumeClaim) -> PersistentVolumeClaim {
+/// What the claim's manifest may have, and its uid and creation time.
+pub(in crate::volumes) fn without_binding(claim: &PersistentVolumeClaim) -> PersistentVolumeClaim {
     let metadata = claim.metadata();
     let is_own =
         |(name, _): &(&String, &String)| !OTHER_ANNOTATIONS.iter().any(|start| name.starts_with(start));

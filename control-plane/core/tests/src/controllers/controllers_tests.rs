@@ -260,6 +260,20 @@ fn at_work_on_a_full_disk() -> BTreeSet<&'static str> {
     at_work(&mut fixture)
 }
 
+/// The controllers that act when a cluster is restored in which a claim asks for the Secret of its backups.
+fn at_work_on_a_restored_claim() -> BTreeSet<&'static str> {
+    let mut fixture = Fixture::with_node();
+    at_work_on_shared_storage(&mut fixture);
+    fixture.update::<bosun_proto::core_v1::PersistentVolumeClaim>("shared", |claim| {
+        claim
+            .metadata_mut()
+            .annotations
+            .insert("bosun.dev/undelete".into(), "true".into());
+    });
+    fixture.restore(&fixture.backup());
+    at_work(&mut fixture)
+}
+
 /// The controllers that act when a pod cannot pull its image, and then its account appears.
 fn at_work_on_a_failed_pull(fixture: &mut Fixture) -> BTreeSet<&'static str> {
     fixture.apply(
@@ -315,6 +329,7 @@ fn every_controller_is_seen_at_work() {
     seen.extend(at_work_on_shared_storage(&mut fixture));
     seen.extend(at_work_on_a_failed_pull(&mut fixture));
     seen.extend(at_work_on_a_full_disk());
+    seen.extend(at_work_on_a_restored_claim());
     let node = fixture.snapshot().list(Kind::Node, None).next().map(Object::key);
     fixture.update::<Node>(&node.expect("there is one").name, |node| {
         node.spec.get_or_insert_default().taints.push(Taint {

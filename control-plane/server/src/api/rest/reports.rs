@@ -4,6 +4,7 @@ use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::problems::ProblemReport;
 use bosun_core::rehearsal;
+use bosun_core::volumes::bin::BinEntry;
 use bosun_core::volumes::{ClaimFacts, UnclaimedDirectory, lines};
 use bosun_proto::api::NodeLossRequest;
 use bosun_proto::{Key, Kind};
@@ -86,9 +87,16 @@ impl Rest {
         let document = match path.report {
             Report::Claims => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
-                let items = ClaimFacts::all(&snapshot, namespace, &self.sessions.usages());
+                let usages = self.sessions.usages();
+                let items = ClaimFacts::all(&snapshot, namespace, &usages);
+                let sees_volumes =
+                    self.operations
+                        .authorization()
+                        .may_list(&snapshot, Kind::PersistentVolume, "");
+                let mut bin = BinEntry::all(&snapshot, namespace, &usages);
+                bin.retain(|entry| sees_volumes || !entry.is_of_former_namespace);
                 // Clients of 0.6.0 choose the script of a backup by the format.
-                json!({"items": items, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format(),
+                json!({"items": items, "bin": bin, "lines": lines::all(&snapshot), "entryFormat": snapshot.entry_format(),
                     "isRehearsal": rehearsal::is_on(&snapshot)})
             }
             Report::Placement => {

@@ -173,7 +173,7 @@ const CONSEQUENCES = {
   statefulset: 'All its pods are ended. Its claims stay, unless its persistentVolumeClaimRetentionPolicy says Delete.',
   daemonset: 'Its pods on all nodes are ended.',
   persistentvolumeclaim:
-    'Its data is deleted as soon as no pod uses it, unless its volume has the reclaim policy Retain.',
+    'It goes as soon as no pod uses it. Local data stays in the bin for 7 days. Other data is deleted, unless its volume has the reclaim policy Retain.',
   pod: 'It is ended. If it has a controller that still needs it, a new pod takes its place.',
   service: 'Its name and address stop working. Its pods go on running.',
   node: 'The cluster forgets this machine, and its agent has to be invited again.',

@@ -65,7 +65,8 @@ function draw() {
   learnProblems(value?.items ?? []);
   // A member of a team may not see all namespaces.
   if (!selectedNamespace() && error && allowedNamespace(error)) selectNamespace(allowedNamespace(error));
-  render(top, header(path), value?.maintenanceWindows?.map(banner));
+  const rehearsal = value?.isRehearsal && h('p', {class: 'paused', role: 'status'}, REHEARSAL);
+  render(top, header(path), rehearsal, value?.maintenanceWindows?.map(banner));
   // With a key, so that nothing of another page stays.
   render(
     content,
@@ -133,6 +134,8 @@ function header(current) {
         h('button', {type: 'button', onclick: retryNow}, 'Try now')),
   ];
 }
+
+const REHEARSAL = 'This cluster is a rehearsal: a restored copy that runs no CronJobs and makes no backups.';
 
 /** Says on every page who has paused CronJobs, and why. */
 const banner = ({namespace, until, by, reason}) =>

@@ -63,6 +63,7 @@ export function overview() {
   return [
     h('h1', {}, total ? `${count(total, 'thing')} ${total === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
     summary(items, servers.value, report.value.dailyBackups),
+    volumeBackups(report.value.volumeBackups),
     servers.value?.hasLeader && survival(namespace),
     found.length > 0 &&
       h('ul', {class: 'attention'}, shown.map((entry, index) => attentionEntry(entry, index, items.jobs))),
@@ -115,7 +116,20 @@ function summary({cronJobs, jobs, nodes}, servers, backups) {
     cronJobs.length > 0 && lastRuns(cronJobs, jobs),
     nodes.length > 0 && `${ready} of ${count(nodes.length, 'node')} ready`,
     servers?.hasLeader && `${answering} of ${count(servers.servers.length, 'server')} answering`,
-    backups?.lastTime && `last backup ${ago(time(backups.lastTime))}`,
+    backups?.lastTime && `last backup of objects ${ago(time(backups.lastTime))}`,
+  ].filter(Boolean).join(' · '));
+}
+
+/** The cluster's backup has no data of volumes, so this line says which claims have a backup of their own. */
+function volumeBackups(backups) {
+  if (!backups?.claims) return false;
+  const {claims, backedUp, oldestBackupTime, withoutBackup} = backups;
+  const named = withoutBackup.slice(0, PROBLEMS_SHOWN);
+  const more = claims - backedUp - named.length;
+  return h('p', {class: 'summary'}, [
+    `${backedUp} of ${count(claims, 'claim')} backed up`,
+    oldestBackupTime && `the oldest backup ${ago(time(oldestBackupTime))}`,
+    named.length > 0 && `no backup of ${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`,
   ].filter(Boolean).join(' · '));
 }
 

@@ -62,6 +62,7 @@ async fn data_is_written_when_the_servers_know_where_and_goes_by_their_order() {
     assert_eq!(std::fs::read_to_string(files.join("data")).unwrap(), "kept\n");
 
     let removal = VolumeRemoval {
+        is_from_bin: false,
         name: "pvc-1".to_owned(),
         uid: "v".to_owned(),
         claim_uid: "c".to_owned(),

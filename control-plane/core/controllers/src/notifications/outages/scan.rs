@@ -126,6 +126,7 @@ fn kind_of(snapshot: &Snapshot, object: &Object, problem: &Problem, cause: Cause
         Kind::Node => {
             (!has_failed && problem.reason != OUTDATED_SUPERVISOR).then_some(OutageKind::NodeUnhealthy)
         }
+        Kind::PersistentVolume => None,
         Kind::PersistentVolumeClaim => has_failed.then_some(OutageKind::ClaimLost),
         Kind::CronJob => matches!(problem.reason.as_str(), BLOCKED | LATE).then_some(OutageKind::CannotStart),
         Kind::Job => of_work(cause).filter(|_| problem.severity == Severity::Waiting),

@@ -11,6 +11,7 @@ use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::node::{VolumeRemoval, VolumeReport};
 use bosun_proto::{Key, Kind, Object, Resource};
 
+use super::bin_tests::WEEK;
 use super::claim_tests::{add_claim, add_pod, cluster, cluster_with, phase_of, volume_of};
 use crate::Fixture;
 
@@ -51,10 +52,11 @@ fn set_policy(fixture: &mut Fixture, volume: &PersistentVolume, policy: &str) {
     fixture.settle();
 }
 
-/// Deletes the claim; phase and policy of the volume afterwards, and how many directories are to be removed.
+/// Deletes the claim; phase and policy of the volume after the time of the bin, and how many directories are to be removed.
 fn delete_claim(fixture: &mut Fixture, volume: &PersistentVolume) -> (String, String, usize) {
     fixture.delete(&claim_key("data"), None);
     fixture.settle();
+    fixture.advance(WEEK);
     let volume = fixture.get::<PersistentVolume>(&volume.metadata().name);
     let policy = &persistent_volume::spec(&volume).persistent_volume_reclaim_policy;
     let phase = &persistent_volume::status(&volume).phase;
@@ -95,6 +97,7 @@ fn a_claim_stays_while_a_pod_uses_it_and_gets_no_new_pods() {
     fixture.finish("user", 0);
     fixture.settle();
     assert!(fixture.snapshot().get(&claim_key("data")).is_none());
+    fixture.advance(WEEK);
     assert_eq!(removals(&fixture).len(), 1);
 }
 

@@ -16,7 +16,7 @@ use super::swap_tests::{INCOMING, MOVE, RESTORE, data_node, database, key, take,
 use crate::Fixture;
 
 /// The directory of the claim `data`, as its agent would report it after a pod has used it.
-fn directory(fixture: &Fixture) -> VolumeDirectory {
+pub(super) fn directory(fixture: &Fixture) -> VolumeDirectory {
     let volume = volume_of(fixture, "data");
     let name = volume.metadata().name.clone();
     let first = name.trim_start_matches("pvc-").to_owned();
@@ -29,25 +29,28 @@ fn directory(fixture: &Fixture) -> VolumeDirectory {
         former_claim_uids: Vec::from_iter((first != uid(fixture, "data")).then_some(first)),
         generation: generations::of(&volume),
         has_label: true,
+        ..VolumeDirectory::default()
     }
 }
 
-fn report(fixture: &mut Fixture, node: &str, directories: &[&VolumeDirectory]) {
+pub(super) fn report(fixture: &mut Fixture, node: &str, directories: &[&VolumeDirectory]) {
     for directory in directories {
-        let plan = volume_report::directory(&fixture.snapshot(), node, directory, fixture.now());
-        fixture.must(plan.writes);
+        for decide in [volume_report::directory, volume_report::doubts] {
+            let plan = decide(&fixture.snapshot(), node, directory, fixture.now());
+            fixture.must(plan.writes);
+        }
     }
     fixture.must(node_pressure::surplus_stopped(&fixture.snapshot(), node));
     fixture.advance(2);
 }
 
 /// Why no container starts with the claim.
-fn obstacle(fixture: &Fixture, claim: &str) -> String {
+pub(super) fn obstacle(fixture: &Fixture, claim: &str) -> String {
     let volume = volume_of(fixture, claim);
     generations::obstacle(&fixture.snapshot(), &fixture.get(claim), &volume).unwrap_or_default()
 }
 
-fn annotate(fixture: &mut Fixture, claim: &str, name: &str, value: &str) {
+pub(super) fn annotate(fixture: &mut Fixture, claim: &str, name: &str, value: &str) {
     let patch = json!({"metadata": {"annotations": {name: value}}});
     fixture.try_patch(&key(claim), &patch, admission::update).unwrap();
     fixture.advance(2);
@@ -62,7 +65,10 @@ fn unclaimed(fixture: &Fixture, node: &str, directory: &VolumeDirectory) -> Vec<
 }
 
 /// A restored cluster whose backup was made after `done` of the steps, with the directories on n1 and n2.
-fn restored(steps: &[fn(&mut Fixture)], done: usize) -> (Fixture, VolumeDirectory, VolumeDirectory) {
+pub(super) fn restored(
+    steps: &[fn(&mut Fixture)],
+    done: usize,
+) -> (Fixture, VolumeDirectory, VolumeDirectory) {
     let mut fixture = database();
     let old = directory(&fixture);
     take(&mut fixture, &steps[..done]);

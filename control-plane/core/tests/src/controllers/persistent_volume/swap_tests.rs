@@ -179,6 +179,7 @@ fn the_old_data_has_a_claim_that_a_quota_counts_and_each_directory_goes_with_its
         fixture.delete(&key(claim), None);
         fixture.settle();
         take(&mut fixture, &[Fixture::stop_all]);
+        fixture.advance(super::bin_tests::WEEK);
         assert_eq!(volumes::removals(&fixture.snapshot(), node)[0].claim_uid, owner);
     }
 }

@@ -37,7 +37,7 @@ pub fn decide(snapshot: &Snapshot, subject: &Subject, request: &AccessRequest<'_
     }
 }
 
-/// Whoever may delete a claim may also erase its volume in the bin. Returns the request that decides instead of this one.
+/// A user who may delete a claim may also erase its volume in the bin. Returns the request that decides instead of this one.
 fn deletion_of_former_claim<'a>(
     snapshot: &'a Snapshot,
     request: &AccessRequest<'_>,

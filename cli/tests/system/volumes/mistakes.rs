@@ -12,7 +12,19 @@ struct Shop<'a> {
     acknowledged: u32,
 }
 
-impl Shop<'_> {
+impl<'a> Shop<'a> {
+    fn open(cluster: &'a Cluster) -> Self {
+        cluster.bosun("create namespace shop");
+        cluster.bosun("config set-context --current --namespace shop");
+        database::start(cluster);
+        let mut shop = Shop {
+            cluster,
+            acknowledged: 0,
+        };
+        shop.check_and_sell();
+        shop
+    }
+
     /// Checks that no transaction is missing, and adds some.
     #[track_caller]
     fn check_and_sell(&mut self) {
@@ -53,14 +65,7 @@ fn no_ordinary_mistake_costs_an_acknowledged_transaction() {
     const UNDELETE: &str = "bosun volume undelete";
     let cluster = &Cluster::start(User::Root);
     let laptop = &cluster.laptop;
-    cluster.bosun("create namespace shop");
-    cluster.bosun("config set-context --current --namespace shop");
-    database::start(cluster);
-    let mut shop = Shop {
-        cluster,
-        acknowledged: 0,
-    };
-    shop.check_and_sell();
+    let mut shop = Shop::open(cluster);
 
     println!("never backed up");
     cluster.until_it_says("status", &format!("no backup of shop/{CLAIM}"));

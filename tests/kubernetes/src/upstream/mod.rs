@@ -125,7 +125,7 @@ const NEWER: [Field; 72] = [
 ];
 
 /// Fields that Bosun has added to messages of Kubernetes.
-const ONLY_OURS: [Field; 22] = [
+const ONLY_OURS: [Field; 27] = [
     ("apiextensions.v1.JSONSchemaProps", "json", 100),
     ("autoscaling.v2.HorizontalPodAutoscalerStatus", "changes", 1001),
     (
@@ -140,10 +140,15 @@ const ONLY_OURS: [Field; 22] = [
     ("batch.v1.JobNodeLoss", "pods", 3),
     ("batch.v1.JobNodeLoss", "time", 2),
     ("batch.v1.JobStatus", "nodeLosses", 1000),
+    ("core.v1.DeletedClaim", "claim", 1),
+    ("core.v1.DeletedClaim", "keptUntil", 3),
+    ("core.v1.DeletedClaim", "namespaceUid", 2),
     ("core.v1.NodeLossPolicy", "action", 1),
     ("core.v1.NodeLossPolicy", "delaySeconds", 2),
     ("core.v1.NodeLossPolicy", "pauseLimitSeconds", 3),
     ("core.v1.NodeLossPolicy", "watchdogSeconds", 4),
+    ("core.v1.PersistentVolumeStatus", "deletedClaim", 1000),
+    ("core.v1.PersistentVolumeStatus", "generationBeforeRestore", 1001),
     ("core.v1.PodStatus", "onNodeLoss", 1000),
     ("core.v1.PodStatus", "usage", 1001),
     ("core.v1.RunUsage", "cpuMillis", 3),

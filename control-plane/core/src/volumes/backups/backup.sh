@@ -56,10 +56,8 @@ if [ "$(own "unfinished,$run" | jq length)" = 0 ]; then
     echo 'Removing old snapshots.'
     with_lock forget --quiet --host "$BOSUN_HOST" --tag "unfinished,$BOSUN_LINE_TAG" --keep-last 3
     # A claim that was deleted by mistake comes back empty, and its backups must not push out the last one of the earlier claim.
-    last_of_claims=$(own complete | jq -r '
-        def tag($name): [.tags[] | select(startswith($name))][0];
-        def uid: tag("claim=") // "claim=e30" | .[6:] | gsub("-"; "+") | gsub("_"; "/") | @base64d | fromjson | .metadata.uid;
-        group_by(uid)[] | last | tag("run=") // empty | "--keep-tag=" + .') || fail 'Cannot list the snapshots.'
+    last_of_claims=$(own complete | jq -r "${origin:?}"'
+        group_by(claim | .uid)[] | last | tag("run=") // empty | "--keep-tag=run=" + .') || fail 'Cannot list the snapshots.'
     # shellcheck disable=SC2086 # Several options.
     with_lock forget --quiet --host "$BOSUN_HOST" --tag "complete,$BOSUN_LINE_TAG" --prune $BOSUN_KEEP $last_of_claims
 else

@@ -7,6 +7,11 @@ fail() {
     exit 1
 }
 
+# For jq: the value of a snapshot's tag, and the metadata of its claim. origin.rs writes both.
+# shellcheck disable=SC2016,SC2034 # The variable is jq's, and the scripts that follow use this.
+origin='def tag($name): [.tags[] | select(startswith($name)) | ltrimstr($name)][0];
+    def claim: tag("claim=") // "e30" | gsub("-"; "+") | gsub("_"; "/") | @base64d | fromjson | .metadata;'
+
 # Process 1 must pass SIGTERM on, or restic would be killed later, and leave its lock.
 trap 'kill "${!:-}" && wait; exit 143' TERM INT
 interruptible() {

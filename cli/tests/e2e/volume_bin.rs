@@ -97,3 +97,25 @@ fn a_claim_comes_back_with_its_secret_until_it_is_erased() {
     cluster.ok(&format!("volume erase data -n shop --volume {name}"));
     assert!(!files.exists() && second.exists());
 }
+
+#[test]
+fn a_stateful_set_warns_of_the_claims_that_it_takes_along() {
+    let cluster = Cluster::up();
+    let modes = json!(["ReadWriteOnce"]);
+    let size = json!({"storage": "1Mi"});
+    cluster.apply(json!({"apiVersion": "v1", "kind": "PersistentVolume",
+        "metadata": {"name": "shared", "annotations": {"pv.kubernetes.io/provisioned-by": "example.com"}},
+        "spec": {"accessModes": modes, "capacity": size, "storageClassName": "shared", "persistentVolumeReclaimPolicy": "Delete",
+            "csi": {"driver": "example.com", "volumeHandle": "a"}}}));
+    let claim = json!({"metadata": {"name": "data"}, "spec": {"accessModes": modes, "storageClassName": "shared", "resources": {"requests": size}}});
+    let template = json!({"metadata": {"labels": {"app": "db"}}, "spec": {"containers": [{"name": "db", "command": ["sleep", "600"]}]}});
+    cluster.apply(json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"},
+        "spec": {"selector": {"matchLabels": {"app": "db"}}, "template": template, "volumeClaimTemplates": [claim],
+            "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"}}}));
+    let warns = |what: &str| {
+        let answer = cluster.bosun(&format!("delete statefulset {what} --dry-run"));
+        answer.stderr.contains("default/data-db-0 is erased")
+    };
+    spin("the claim is bound", || warns("db"));
+    assert!(warns("--all") && !warns("db --cascade=orphan"));
+}

@@ -10,14 +10,16 @@ use bosun_core::kinds::persistent_volume::{self, DELETE};
 use bosun_core::volumes::backups;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::PersistentVolume;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::meta_v1::OwnerReference;
+use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::volume::facts::Report;
 use crate::command_context::CommandContext;
 
 /// The kinds whose deletion can cost data.
-pub(super) const KINDS: [Kind; 4] = [
+pub(super) const KINDS: [Kind; 5] = [
     Kind::Namespace,
+    Kind::StatefulSet,
     Kind::PersistentVolumeClaim,
     Kind::PersistentVolume,
     Kind::Secret,
@@ -73,6 +75,27 @@ pub(super) async fn of(client: &Client, keys: &BTreeSet<Key>) -> Result<Vec<Stri
         }
     }
     Ok(losses)
+}
+
+/// The claims that go with the StatefulSets among these objects.
+pub(super) async fn dependent_claims(client: &Client, keys: &BTreeSet<Key>) -> Result<Vec<Key>> {
+    let sets = keys.iter().filter(|key| key.kind == Kind::StatefulSet);
+    let mut dependents = Vec::new();
+    for namespace in sets.map(|set| &*set.namespace).collect::<BTreeSet<_>>() {
+        let goes = |owner: &OwnerReference| {
+            let kind = Kind::from_api(&owner.api_version, &owner.kind);
+            kind.is_some_and(|kind| keys.contains(&Key::new(kind, namespace, &owner.name)))
+        };
+        let claims = visible(
+            client
+                .list(&Query::new(Kind::PersistentVolumeClaim, namespace))
+                .await,
+        )?;
+        let claims = claims.iter().flat_map(|list| &list.items);
+        let owned = claims.filter(|claim| claim.metadata().owner_references.iter().any(goes));
+        dependents.extend(owned.map(Object::key));
+    }
+    Ok(dependents)
 }
 
 /// Whether a person is there to answer.

@@ -137,6 +137,9 @@ async fn confirm(context: &CommandContext, client: &Client, args: &Args, what: &
             }
         }
     }
+    if args.cascade != Cascade::Orphan {
+        keys.extend(data_loss::dependent_claims(client, &keys).await?);
+    }
     let losses = data_loss::of(client, &keys)
         .await
         .context("cannot check whether the deletion would cost data; --yes deletes without that check")?;

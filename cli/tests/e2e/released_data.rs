@@ -13,7 +13,7 @@ use crate::manifests::pod;
 use crate::program::{spin, text};
 use crate::support::released::{RELEASED, open, unpack};
 
-const LAST_MIGRATION: &str = "6";
+const LAST_MIGRATION: &str = "7";
 
 /// Controllers rightly change the version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {

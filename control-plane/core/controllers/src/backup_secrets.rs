@@ -11,7 +11,7 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_core::volumes::bin::UNDELETE;
 use bosun_core::volumes::generations::ADOPT;
-use bosun_core::volumes::{BACKUP_OF, backups, volume_of};
+use bosun_core::volumes::{self, BACKUP_OF, backups, volume_of};
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Secret};
 use bosun_proto::meta_v1::ObjectMeta;
@@ -43,6 +43,9 @@ impl Controller for BackupSecretController {
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         match &change.new {
             Some(Object::PersistentVolumeClaim(_)) => vec![change.key.clone()],
+            Some(Object::PersistentVolume(volume)) => {
+                Vec::from_iter(volumes::claim_of(snapshot, volume).map(|claim| claim.key()))
+            }
             Some(Object::CronJob(backup)) => claim_of(backup).into_iter().collect(),
             Some(Object::Secret(_)) => {
                 let all = snapshot.all::<CronJob>(Some(&change.key.namespace));
@@ -94,7 +97,7 @@ fn update_copy(
     volume: &PersistentVolume,
     now: Time,
 ) -> Option<Write> {
-    // A stored volume that a restored cluster has found on a node may have no uid, and so cannot own anything.
+    // Until its migration, a volume may have no uid, and so cannot own anything.
     if volume.metadata().uid.is_empty() {
         return None;
     }

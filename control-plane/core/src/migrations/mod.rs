@@ -24,7 +24,7 @@ struct Migration {
 }
 
 /// The number of a migration is its place here, from 1. Clusters store that number, so add new ones at the end, and remove none.
-const MIGRATIONS: [Migration; 6] = [
+const MIGRATIONS: [Migration; 7] = [
     Migration {
         format: 9,
         decide: repairs::release_from_unknown_owners,
@@ -48,6 +48,10 @@ const MIGRATIONS: [Migration; 6] = [
     Migration {
         format: 10,
         decide: isolation::keep_isolation_gaps,
+    },
+    Migration {
+        format: 10,
+        decide: repairs::give_volumes_uids,
     },
 ];
 

@@ -1,4 +1,4 @@
-//! Repairs what releases before 0.6.0 have stored.
+//! Repairs what earlier releases have stored.
 
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::{Container, PersistentVolume, Pod};
@@ -10,6 +10,7 @@ use crate::admission::pod_status;
 use crate::kinds::persistent_volume::{DELETE, RETAIN};
 use crate::kinds::{external_deletion, pod, template_mut};
 use crate::plan::Plan;
+use crate::stamp::derived_uid;
 use crate::state::{Snapshot, Write};
 use crate::volumes::BACKUP_OF;
 use crate::volumes::backups::{self, KEEP_VARIABLE, SUPPLIED_COMMAND, has_retired_script};
@@ -94,6 +95,20 @@ pub(super) fn replace_backup_scripts(snapshot: &Snapshot, _: Time, plan: &mut Pl
             metadata.annotations[BACKUP_OF], metadata.namespace
         );
         plan.warn(&stored.key(), &metadata.uid, "BackupNotConverted", message);
+    }
+}
+
+/// 0.6.0 has stored no uid in the volume for a directory that a node reported, so that volume cannot own the copy of a backup's Secret.
+/// No write changes a uid, so one transaction deletes the object and creates it again. The agent removes a directory only on an order.
+pub(super) fn give_volumes_uids(snapshot: &Snapshot, _: Time, plan: &mut Plan) {
+    let volumes = snapshot.list(Kind::PersistentVolume, None);
+    for stored in volumes
+        .filter(|volume| volume.metadata().uid.is_empty())
+        .take(OBJECTS_MAX)
+    {
+        let mut new = stored.clone();
+        new.metadata_mut().uid = derived_uid("", &stored.metadata().name, snapshot.version());
+        plan.writes.extend([Write::delete(stored), Write::Create(new)]);
     }
 }
 

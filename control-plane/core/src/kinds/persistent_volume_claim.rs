@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, LazyLock};
 
-use bosun_proto::Resource;
 use bosun_proto::core_v1::{
     PersistentVolumeClaim, PersistentVolumeClaimCondition, PersistentVolumeClaimSpec,
     PersistentVolumeClaimStatus,
 };
 use bosun_proto::scalars::{Quantity, Time};
+use bosun_proto::{Kind, Resource};
 
 use super::persistent_volume::{
     FILESYSTEM, ONE_POD, STORAGE, add_finalizer, check_access_modes, check_storage, check_volume_mode,
@@ -37,6 +37,8 @@ pub const REPLACES: &str = "bosun.dev/replaces";
 pub const COMMAND: &str = "bosun.dev/command";
 /// The annotation by which a claim chooses a volume: its own, the newer generation, that of an old claim, or one in the bin.
 pub const ADOPT: &str = "bosun.dev/adopt";
+/// The annotation by which a claim asks to be replaced by a new one if it is being deleted, and for the Secret of its backups.
+pub const UNDELETE: &str = "bosun.dev/undelete";
 /// Ends the name of an incoming claim, and of the pod that fills it.
 pub const INCOMING_SUFFIX: &str = ".incoming";
 /// The annotation of an incoming claim that comes from a backup of the cluster.
@@ -264,14 +266,21 @@ fn granted_bytes(claim: &PersistentVolumeClaim) -> i64 {
 
 /// Marks an incoming claim of a restored state. The lost cluster may have finished or undone its command since.
 /// Also withdraws a claim's choice of a generation, because the person has not seen the generations that came after the backup.
+/// A claim that is being deleted is rescued, because the lost cluster may have done so, and no disk would show it.
 pub(crate) fn mark_restored(claim: &mut Arc<PersistentVolumeClaim>) {
     begin_doubts(Arc::make_mut(claim));
     if claim.metadata().annotations.contains_key(ADOPT) {
         Arc::make_mut(claim).metadata_mut().annotations.remove(ADOPT);
     }
-    if claim.metadata().annotations.contains_key(COMMAND) {
-        let annotations = &mut Arc::make_mut(claim).metadata_mut().annotations;
-        annotations.insert(RESTORED.into(), "true".into());
+    let metadata = Arc::make_mut(claim).metadata_mut();
+    let belongs_to_pod = metadata
+        .owner_references
+        .iter()
+        .any(|owner| owner.kind == Kind::Pod.info().kind);
+    if metadata.annotations.contains_key(COMMAND) {
+        metadata.annotations.insert(RESTORED.into(), "true".into());
+    } else if metadata.deletion_timestamp.is_some() && !belongs_to_pod {
+        metadata.annotations.insert(UNDELETE.into(), "true".into());
     }
 }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{STATUS_FORMAT, backups, claim_of, ephemeral, volume_of};
 use crate::kinds::persistent_volume::{self, DELETE, phase};
+pub use crate::kinds::persistent_volume_claim::UNDELETE;
 use crate::kinds::persistent_volume_claim::{self, ADOPT, COMMAND};
 use crate::kinds::pod;
 use crate::reserved_names;
@@ -22,8 +23,6 @@ use crate::state::Snapshot;
 
 /// For how many days the bin keeps a volume.
 pub const KEPT_DAYS: i64 = 7;
-/// The annotation by which a claim asks to be replaced by a new one if it is being deleted, and for the Secret of its backups.
-pub const UNDELETE: &str = "bosun.dev/undelete";
 /// The warning about a deleted namespace names this many claims.
 const CLAIMS_NAMED_MAX: usize = 10;
 

@@ -29,6 +29,8 @@ pub(super) fn decide(swap: &Swap<'_>) -> Option<Result<Plan, Obstacle>> {
         .volume_name
         .clone_from(&volume.metadata().name);
     new.prepare_create(swap.now);
+    // Claims of one name compare by their creation, so a later time would outrank data that a node has yet to report.
+    new.metadata_mut().creation_timestamp = swap.claim.metadata().creation_timestamp;
     // A doubt or a newer generation is about the data, and so outlasts the claim.
     let mut reserved = hand_over(volume, &new);
     if let Some(newer) = swap.newer_generation() {

@@ -8,25 +8,25 @@ use bosun_core::state::Write;
 use bosun_core::volumes::bin::{BinEntry, UNDELETE};
 use bosun_core::volumes::generations::ADOPT;
 use bosun_core::volumes::{self, backups};
-use bosun_proto::core_v1::{Namespace, PersistentVolume, PersistentVolumeClaim, Pod, Secret};
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim, Pod, Secret};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::node::VolumeReport;
 use bosun_proto::{Key, Kind, Resource};
 use serde_json::json;
 
 use super::backup_tests::backup_cron_job;
-use super::claim_tests::{add_claim, add_pod, cluster, node_of, phase_of, volume_of};
+use super::claim_tests::{add_claim, add_pod, cluster, node_of, volume_of};
 use super::generation_tests::{annotate, directory, report};
 use super::swap_tests::{INCOMING, MOVE, RESTORE, data_node, database, key, take, uid};
 use crate::Fixture;
 
 pub(super) const WEEK: i64 = 7 * 24 * 3_600;
 
-fn volume_name(fixture: &Fixture, claim: &str) -> String {
+pub(super) fn volume_name(fixture: &Fixture, claim: &str) -> String {
     volume_of(fixture, claim).metadata().name.clone()
 }
 
-fn bin(fixture: &Fixture) -> Vec<BinEntry> {
+pub(super) fn bin(fixture: &Fixture) -> Vec<BinEntry> {
     BinEntry::all(&fixture.snapshot(), None, &[].into())
 }
 
@@ -73,7 +73,7 @@ fn used_claim(fixture: &mut Fixture, name: &str, size: &str) -> String {
     volume_name(fixture, name)
 }
 
-fn delete(fixture: &mut Fixture, key: &Key) {
+pub(super) fn delete(fixture: &mut Fixture, key: &Key) {
     fixture.delete(key, Some("Background"));
     fixture.settle();
 }
@@ -310,28 +310,6 @@ fn the_copy_of_an_undone_move_skips_the_bin() {
 }
 
 #[test]
-fn a_claim_that_is_deleted_in_use_needs_attention_until_a_new_one_replaces_it() {
-    let mut fixture = database();
-    let before = (uid(&fixture, "data"), volume_name(&fixture, "data"));
-    delete(&mut fixture, &key("data"));
-    assert!(attention(&fixture).contains("DeletedInUse"));
-    annotate(&mut fixture, "data", UNDELETE, "true");
-    let claim = fixture.get::<PersistentVolumeClaim>("data").metadata.unwrap();
-    assert!(
-        claim.uid != before.0
-            && claim.deletion_timestamp.is_none()
-            && !claim.annotations.contains_key(UNDELETE)
-    );
-    assert_eq!(
-        (phase_of(&fixture, "data"), volume_name(&fixture, "data")),
-        ("Bound".into(), before.1)
-    );
-    assert_eq!(volumes::directory_owner(&volume_of(&fixture, "data")), before.0);
-    assert!(pod::is_healthy(&fixture.get::<Pod>("db-0")));
-    assert_eq!(attention(&fixture), "");
-}
-
-#[test]
 fn the_secret_of_a_backup_comes_back_for_as_long_as_the_volume_exists() {
     let mut fixture = cluster();
     let volume = used_claim(&mut fixture, "data", "1Gi");
@@ -369,6 +347,31 @@ fn the_secret_of_a_backup_comes_back_for_as_long_as_the_volume_exists() {
     fixture.must(vec![Write::delete(&stored.into())]);
     fixture.settle();
     assert_eq!(fixture.snapshot().count(Kind::Secret), 1);
+}
+
+#[test]
+fn a_volume_without_a_uid_gets_one_and_then_the_copy_of_the_secret() {
+    let mut fixture = database();
+    let stored = volume_of(&fixture, "data");
+    let mut of_last_release = stored.clone();
+    of_last_release.metadata_mut().uid.clear();
+    fixture.must(vec![
+        Write::delete(&stored.clone().into()),
+        Write::Create(of_last_release.into()),
+    ]);
+    add_backup(&mut fixture);
+    assert_eq!(fixture.snapshot().count(Kind::Secret), 1);
+    crate::migration_tests::migrate_from(&mut fixture, 1);
+    fixture.settle();
+    let migrated = volume_of(&fixture, "data");
+    assert_eq!((&migrated.spec, &migrated.status), (&stored.spec, &stored.status));
+    assert!(removals(&fixture).is_empty() && pod::is_healthy(&fixture.get::<Pod>("db-0")));
+    delete(&mut fixture, &Key::new(Kind::Secret, "default", "backups"));
+    annotate(&mut fixture, "data", UNDELETE, "true");
+    assert_eq!(
+        &fixture.get::<Secret>("backups").data["RESTIC_PASSWORD"][..],
+        b"word"
+    );
 }
 
 #[test]
@@ -452,23 +455,6 @@ fn a_retained_volume_stays_in_the_bin_and_a_present_secret_stays_as_it_is() {
 }
 
 #[test]
-fn a_claim_whose_pods_end_is_no_problem_and_no_rescue_holds_a_namespace() {
-    let mut fixture = database();
-    delete(&mut fixture, &Key::new(Kind::StatefulSet, "default", "db"));
-    delete(&mut fixture, &key("data"));
-    assert_eq!(attention(&fixture), "");
-
-    let mut ending = fixture.get::<Namespace>("default");
-    ending.metadata_mut().deletion_timestamp = Some(fixture.now());
-    let stored = fixture.snapshot().get(&ending.key()).unwrap().clone();
-    fixture.must(vec![Write::replace(&stored, ending)]);
-    annotate(&mut fixture, "data", UNDELETE, "true");
-    fixture.stop_all();
-    fixture.advance(2);
-    assert_eq!(bin(&fixture).len(), 1);
-}
-
-#[test]
 fn no_claim_takes_the_old_volume_of_another_namespace() {
     let mut fixture = database();
     let old = volume_name(&fixture, "data");
@@ -481,26 +467,6 @@ fn no_claim_takes_the_old_volume_of_another_namespace() {
     assert!(volumes::maintenance::is_old(
         &fixture.get::<PersistentVolume>(&old)
     ));
-}
-
-#[test]
-fn the_rescue_of_shared_storage_waits_for_its_pods() {
-    let mut fixture = cluster();
-    fixture.apply(
-        "{apiVersion: v1, kind: PersistentVolume, metadata: {name: export}, spec: {accessModes: [ReadWriteMany], storageClassName: local, \
-         capacity: {storage: 1Gi}, nfs: {server: files.example, path: /data}}}",
-    );
-    add_claim(&mut fixture, "data", "ReadWriteMany", "1Gi");
-    add_pod(&mut fixture, "user", "data");
-    fixture.run("user");
-    let before = uid(&fixture, "data");
-    delete(&mut fixture, &key("data"));
-    annotate(&mut fixture, "data", UNDELETE, "true");
-    assert_eq!(uid(&fixture, "data"), before);
-    fixture.stop_all();
-    fixture.advance(3);
-    assert_ne!(uid(&fixture, "data"), before);
-    assert_eq!(volume_name(&fixture, "data"), "export");
 }
 
 #[test]

@@ -8,4 +8,5 @@ mod deletion_tests;
 mod doubt_tests;
 mod facts_tests;
 mod generation_tests;
+mod rescue_tests;
 mod swap_tests;

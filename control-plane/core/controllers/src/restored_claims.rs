@@ -125,7 +125,7 @@ fn check_nodes(snapshot: &Snapshot, claim: &mut PersistentVolumeClaim, now: Time
     if doubts::get(claim, MAY_BE_OUTDATED).is_some_and(|doubt| is_open(&doubt.reason)) {
         match doubts::of_nodes(snapshot, claim) {
             Some((reason, known)) => doubts::set(claim, MAY_BE_OUTDATED, reason, &known, now),
-            None => persistent_volume_claim::remove_condition(claim, MAY_BE_OUTDATED),
+            None => doubts::end_of_nodes(snapshot, claim, now),
         }
     }
 }

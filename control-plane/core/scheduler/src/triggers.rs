@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
+use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod::needs_node;
 use bosun_core::kinds::{controller_of, node, persistent_volume, pod, volume_holder};
 use bosun_core::state::{Change, Snapshot};
@@ -50,9 +51,7 @@ fn of_holders(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         {
             vec![new]
         }
-        (Some(Object::Node(old)), _)
-            if node::unknown_pods::is_set(old) && !snapshot.has_nodes_with_unknown_pods() =>
-        {
+        (Some(Object::Node(old)), new) if ends_wait_after_restore(old, new.as_ref(), snapshot) => {
             // The key of a volume stands for all waiting pods with claims.
             return vec![Key::new(Kind::PersistentVolume, "", "")];
         }
@@ -74,6 +73,15 @@ fn of_holders(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         .filter(|pod| needs_node(pod) || pod::awaits_node_admission(pod))
         .map(|pod| pod.key())
         .collect()
+}
+
+/// Whether claims no longer wait for this node, because it has reported, was declared off or is gone.
+fn ends_wait_after_restore(old: &Node, new: Option<&Object>, snapshot: &Snapshot) -> bool {
+    let is_silent = new
+        .and_then(Node::from_object)
+        .is_some_and(|new| unknown_pods::has_unknown_directories(new));
+    let has_ended = unknown_pods::is_set(old) || (unknown_pods::has_unknown_directories(old) && !is_silent);
+    has_ended && !snapshot.has_nodes_with_unknown_pods()
 }
 
 /// Whether the replacement of a lost pod was created, is no longer wanted, or may be forbidden now.

@@ -174,12 +174,18 @@ fn note_generation(
         generations::set(&mut noted, found.number);
         generations::forget_newer(&mut noted);
     } else {
-        if ![claim.metadata().uid.as_str(), volumes::directory_owner(volume)]
-            .contains(&directory.claim_uid.as_str())
-        {
-            known = known.max(generations::among_claims(claim, Some(volume)));
+        found.is_of_other_claim = ![claim.metadata().uid.as_str(), volumes::directory_owner(volume)]
+            .contains(&directory.claim_uid.as_str());
+        if found.is_of_other_claim {
             found.number = found.number.max(directory.label_seconds);
-            found.is_of_other_claim = true;
+        }
+        // The claim would have waited beside this directory, but has started empty before the node joined.
+        let node = snapshot.find::<Node>("", &found.node);
+        let joined = node.and_then(|node| node.metadata().creation_timestamp);
+        if generations::chosen(volume) == 0 && joined > volume.metadata().creation_timestamp {
+            found.number = found.number.max(1);
+        } else if found.is_of_other_claim {
+            known = known.max(generations::among_claims(claim, Some(volume)));
         }
         found.reported_owner = Some(directory.claim_uid.clone());
         found.is_leaving = directory.is_leaving;

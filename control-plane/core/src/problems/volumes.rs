@@ -88,9 +88,8 @@ fn later_data(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<Prob
             )
         });
     }
-    let is_pending = persistent_volume_claim::spec(claim).volume_name.is_empty();
-    let message = is_pending.then(|| unclaimed::obstacle(snapshot, claim))??;
-    Some(Problem::new(Severity::Stuck, unclaimed::FOUND, &message, created))
+    let (reason, message) = unclaimed::obstacle(snapshot, claim)?;
+    Some(Problem::new(Severity::Stuck, reason, &message, created))
 }
 
 /// A volume in the bin that a pod still uses, or a directory that no claim has and no bin holds.

@@ -127,8 +127,7 @@ pub fn reference_to(claim: &PersistentVolumeClaim) -> ObjectReference {
 }
 
 /// A new volume for a claim, with a directory on this node. Its name follows from the uid of the claim. So a claim that is deleted and
-/// created again under its name gets another directory, and one that is bound again, because the cluster was restored from an earlier
-/// backup, finds the old one.
+/// created again under its name gets another directory.
 pub(super) fn new_volume(
     claim: &PersistentVolumeClaim,
     class: &StorageClass,
@@ -170,10 +169,13 @@ pub(super) fn new_volume(
         ..PersistentVolume::default()
     };
     set_phase(&mut volume, persistent_volume::phase::BOUND, now);
-    if let Some(chosen_at) = doubts::chosen_empty_at(claim) {
-        let number = generations::next(None, chosen_at);
+    if let Some(since) = doubts::may_start_empty_since(claim) {
+        let number = generations::next(None, since);
         generations::set(&mut volume, number);
-        // A silent node may have a directory of the usual name, and people choose between directories by their names.
+        if !doubts::has_chosen_empty(claim) {
+            volume.status.get_or_insert_default().generation_before_restore = Some(0);
+        }
+        // A silent or unknown node may have a directory of the usual name, and people choose between directories by their names.
         volume.metadata_mut().name = format!("{}-{number}", first_volume_name(claim));
     }
     volume

@@ -11,7 +11,7 @@ use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::{Resource, Time};
 
 use super::classes::class_of;
-use super::{ephemeral, maintenance, volume_of};
+use super::{STATUS_FORMAT, ephemeral, maintenance, volume_of};
 use crate::kinds::node::unknown_pods::{self, DIRECTORIES_LOST};
 pub use crate::kinds::persistent_volume_claim::{LATER_SNAPSHOT, MAY_BE_OUTDATED};
 use crate::kinds::{persistent_volume, persistent_volume_claim, storage_class};
@@ -30,6 +30,8 @@ pub mod reason {
     pub const REPLACED: &str = "VolumeReplaced";
     /// A person has chosen that a claim without a volume starts empty.
     pub const CHOSEN: &str = "Chosen";
+    /// The claim has no volume, and no node that the cluster knows has a directory for it.
+    pub const NO_DIRECTORY: &str = "NoDirectory";
     /// A Job reads the repository.
     pub const READING: &str = "ReadingRepository";
     /// That Job has not succeeded in time. It goes on trying, and pods no longer wait for it.
@@ -38,9 +40,9 @@ pub mod reason {
     pub const FOUND: &str = "LaterSnapshot";
 }
 
-/// One of the two conditions, unless a person has made a choice.
+/// One of the two conditions, unless it has ended.
 pub fn get<'a>(claim: &'a PersistentVolumeClaim, name: &str) -> Option<&'a PersistentVolumeClaimCondition> {
-    persistent_volume_claim::condition(claim, name).filter(|found| found.reason != reason::CHOSEN)
+    persistent_volume_claim::condition(claim, name).filter(|found| found.status != "False")
 }
 
 /// The doubt that people should hear of first.
@@ -107,24 +109,43 @@ pub fn end(claim: &mut PersistentVolumeClaim) {
     }
 }
 
-/// Records that a claim without a volume may start empty.
+/// Ends the doubt about the nodes, because all have reported.
+pub fn end_of_nodes(snapshot: &Snapshot, claim: &mut PersistentVolumeClaim, now: Time) {
+    if gets_directory(snapshot, claim) && snapshot.entry_format() >= STATUS_FORMAT {
+        let_start_empty(claim, reason::NO_DIRECTORY, now);
+    } else {
+        persistent_volume_claim::remove_condition(claim, MAY_BE_OUTDATED);
+    }
+}
+
+/// Records a person's choice that a claim without a volume starts empty.
 pub fn choose_empty(claim: &mut PersistentVolumeClaim, now: Time) {
+    let_start_empty(claim, reason::CHOSEN, now);
+}
+
+fn let_start_empty(claim: &mut PersistentVolumeClaim, reason: &str, now: Time) {
     let condition = PersistentVolumeClaimCondition {
         r#type: MAY_BE_OUTDATED.into(),
         status: "False".into(),
         last_transition_time: Some(now),
-        reason: reason::CHOSEN.into(),
+        reason: reason.into(),
         ..PersistentVolumeClaimCondition::default()
     };
     persistent_volume_claim::set_condition(claim, condition);
 }
 
-/// When a person has chosen that the claim starts empty.
-pub(super) fn chosen_empty_at(claim: &PersistentVolumeClaim) -> Option<Time> {
+/// Since when a claim that was in doubt may start empty.
+pub(super) fn may_start_empty_since(claim: &PersistentVolumeClaim) -> Option<Time> {
     let condition = persistent_volume_claim::condition(claim, MAY_BE_OUTDATED);
     condition
-        .filter(|found| found.reason == reason::CHOSEN)?
+        .filter(|found| found.status == "False")?
         .last_transition_time
+}
+
+/// Whether a person has chosen that the claim starts empty.
+pub(super) fn has_chosen_empty(claim: &PersistentVolumeClaim) -> bool {
+    persistent_volume_claim::condition(claim, MAY_BE_OUTDATED)
+        .is_some_and(|found| found.reason == reason::CHOSEN)
 }
 
 /// The reason and the explanation if a node may have directories that it has not reported since the restore.

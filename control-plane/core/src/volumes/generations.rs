@@ -89,7 +89,7 @@ pub fn of(volume: &PersistentVolume) -> u64 {
 }
 
 /// The number that the last swap or choice has given the volume. A directory or a snapshot with a higher one has later data.
-fn chosen(volume: &PersistentVolume) -> u64 {
+pub(crate) fn chosen(volume: &PersistentVolume) -> u64 {
     let before_restore = persistent_volume::status(volume).generation_before_restore;
     before_restore.map_or_else(|| of(volume), i64::unsigned_abs)
 }
@@ -201,7 +201,7 @@ pub(super) fn check(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Resul
     }
     let doubt = doubts::blocking(claim).map(|doubt| doubt.message.clone());
     doubt
-        .or_else(|| unclaimed::obstacle(snapshot, claim))
+        .or_else(|| Some(unclaimed::obstacle(snapshot, claim)?.1))
         .map_or(Ok(()), |why| refusal(&why))
 }
 

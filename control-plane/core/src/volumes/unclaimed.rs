@@ -15,8 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use super::generations::{self, Generation};
 use super::{DIRECTORY_OWNER, directory_owner, doubts, found_volume, set_phase};
+use crate::kinds::node::unknown_pods;
 use crate::kinds::persistent_volume::{self, FILESYSTEM, STORAGE, phase};
 use crate::kinds::persistent_volume_claim::COMMAND;
+use crate::rehearsal;
 use crate::state::Snapshot;
 
 /// `status.reason` of a volume that stands for such a directory.
@@ -126,21 +128,33 @@ pub fn latest_for(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<
     })
 }
 
-/// Why a claim gets no new directory: a node has data of a claim with its name.
-pub(crate) fn obstacle(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<String> {
+/// The reason and the explanation if a claim gets no new directory, because a node has or may have data of a claim with its name.
+pub(crate) fn obstacle(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<(&'static str, String)> {
     let ObjectMeta { namespace, name, .. } = claim.metadata();
     // The claim of a restore, a move or a pod has the name of earlier ones, but never wants their data.
     let is_scratch = claim.metadata().annotations.contains_key(COMMAND)
         || snapshot.controller::<Pod>(claim.metadata()).is_some();
-    if is_scratch || doubts::chosen_empty_at(claim).is_some() {
+    if is_scratch || !doubts::gets_directory(snapshot, claim) || doubts::has_chosen_empty(claim) {
         return None;
     }
-    let latest = latest_for(snapshot, claim)?;
     let adopt = format!("bosun volume adopt {name} -n {namespace}");
-    Some(format!(
+    let silent = snapshot
+        .all::<Node>(None)
+        .find(|node| unknown_pods::has_unknown_directories(node) && !unknown_pods::is_set(node));
+    if let Some(silent) = silent.filter(|_| !rehearsal::is_on(snapshot)) {
+        let message = format!(
+            "node {0} has been off since the cluster was restored, and may have data of a claim of this name. If its machine works, start its \
+             agent. If its disk is lost, run `bosun delete node {0}`. To start this claim empty, run `{adopt} --keep`",
+            silent.metadata().name
+        );
+        return Some((doubts::reason::SILENT_NODE, message));
+    }
+    let latest = latest_for(snapshot, claim)?;
+    let message = format!(
         "node {} has a directory with data of a claim of this name. Use that data with `{adopt} --directory {}`, or start empty with `{adopt} --keep`",
         latest.node, latest.directory
-    ))
+    );
+    Some((FOUND, message))
 }
 
 fn claim_of(snapshot: &Snapshot, directory: &VolumeDirectory) -> Option<String> {

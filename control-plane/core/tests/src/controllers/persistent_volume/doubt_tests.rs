@@ -265,6 +265,63 @@ fn a_new_claim_starts_empty_beside_a_directory_of_its_name_only_by_choice() {
 }
 
 #[test]
+fn a_new_claim_waits_for_a_node_that_has_been_off_since_the_restore() {
+    for way_out in ["the node returns", "keep", "delete the node"] {
+        let mut fixture = cluster();
+        restore(&mut fixture);
+        report(&mut fixture, "n1", &[]);
+        add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+        assert!(!attention(&fixture).contains("has been off"));
+        declare_off(&mut fixture, "n2");
+        assert_eq!(add_pod(&mut fixture, "user", "data"), "");
+        for said in [why_it_waits(&fixture, "user"), attention(&fixture)] {
+            assert!(said.contains("`bosun delete node n2`"), "{said}");
+        }
+        let first = volumes::first_volume_name(&fixture.get("data"));
+        match way_out {
+            "the node returns" => report(&mut fixture, "n2", &[]),
+            "keep" => annotate(&mut fixture, "data", ADOPT, &first),
+            _ => super::bin_tests::delete(&mut fixture, &Key::new(Kind::Node, "", "n2")),
+        }
+        fixture.advance(2);
+        assert_eq!(node_of(&fixture, "user"), "n1", "{way_out}");
+    }
+}
+
+#[test]
+fn a_claim_that_has_started_empty_takes_the_data_of_a_node_that_joins_later() {
+    for is_claim_in_backup in [true, false] {
+        let mut fixture = cluster();
+        let mut backup = fixture.backup();
+        add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+        if is_claim_in_backup {
+            backup = fixture.backup();
+        }
+        add_pod(&mut fixture, "user", "data");
+        let lost = VolumeDirectory {
+            label_seconds: fixture.now().seconds.unsigned_abs(),
+            ..directory(&fixture)
+        };
+        fixture.advance(10);
+        fixture.restore(&backup);
+        report(&mut fixture, "n1", &[]);
+        report(&mut fixture, "n2", &[]);
+        if !is_claim_in_backup {
+            add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
+        }
+        assert_ne!(add_pod(&mut fixture, "user", "data"), "");
+        assert_ne!(volume_of(&fixture, "data").metadata().name, lost.name);
+        fixture.advance(2);
+        fixture.add_node("n3", &[]);
+        report(&mut fixture, "n3", &[&lost]);
+        assert!(
+            attention(&fixture).contains("NewerGeneration: node n3"),
+            "{is_claim_in_backup}"
+        );
+    }
+}
+
+#[test]
 fn status_lists_claims_without_a_backup_and_an_overdue_backup() {
     let mut fixture = database();
     add_backup(&mut fixture);

@@ -29,6 +29,30 @@ fn a_browser_shows_which_job_has_failed_and_why() {
 }
 
 #[test]
+fn the_page_names_a_claim_without_a_backup_and_marks_a_rehearsal() {
+    let browser = browser();
+    let mut cluster = Cluster::of_server_alone();
+    let spec = "accessModes: [ReadWriteOnce], storageClassName: disks";
+    cluster.apply(format!(
+        "{{apiVersion: v1, kind: PersistentVolume, metadata: {{name: disk}}, spec: {{{spec}, capacity: {{storage: 1Mi}}, hostPath: {{path: /a}}}}}}"
+    ));
+    cluster.apply(format!(
+        "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: data}}, spec: {{{spec}, resources: {{requests: {{storage: 1Mi}}}}}}}}"
+    ));
+    let mut tab = overview(browser, &cluster);
+    tab.shows(&["0 of 1 claim backed up", "no backup of default/data"]);
+    assert!(!tab.text().contains("rehearsal"));
+    drop(tab);
+
+    let backup = text(&cluster.place.path("nightly"));
+    cluster.ok(&format!("backup {backup} --key {backup}.key"));
+    cluster.stop().succeeded();
+    std::fs::remove_dir_all(cluster.place.path("server")).expect("its data directory");
+    cluster.restart_server(&format!("--restore {backup} --rehearsal"));
+    overview(browser, &cluster).shows(&["This cluster is a rehearsal"]);
+}
+
+#[test]
 fn the_queue_shows_who_waits_and_leads_to_the_job() {
     let browser = browser();
     let cluster = Cluster::up();

@@ -6,6 +6,9 @@ use super::database::{self, CLAIM, checked_transactions};
 use super::repositories::{self, secret};
 use super::writers;
 
+/// A script that gives each empty volume a file with other content.
+const WRITES_ONCE: &str = "[ -e /data/file ] || date +%N >/data/file; sleep 3600";
+
 /// The database, and how many transactions it has acknowledged.
 struct Shop<'a> {
     cluster: &'a Cluster,
@@ -161,4 +164,49 @@ fn first_backups_of_several_namespaces_leave_one_key_and_a_cordon_stops_none() {
     cluster.bosun("cordon node-1");
     cluster.bosun("cordon node-2");
     cluster.bosun("volume backup data-files-0");
+}
+
+#[test]
+fn a_restored_claim_waits_if_only_a_snapshot_has_its_later_data() {
+    let cluster = &Cluster::start(User::Root);
+    repositories::start_s3(cluster);
+    let start = || {
+        writers::start(cluster, "a", "busybox", "sh", WRITES_ONCE);
+        cluster.bosun("volume backup data-a-0 --secret backups");
+    };
+    start();
+    cluster.back_up();
+    cluster.bosun("delete statefulset/a pvc/data-a-0");
+    start();
+    let later = cluster.bosun("exec a-0 -- cat /data/file");
+    let volume = cluster.bosun("get pvc data-a-0 -o jsonpath={.spec.volumeName}");
+    cluster.bosun("delete statefulset/a pvc/data-a-0");
+    cluster.bosun(&format!("volume erase data-a-0 --volume {volume}"));
+    cluster.restore();
+    cluster.until_it_says("describe pvc data-a-0", "--snapshot ");
+
+    // The snapshots of 0.6.0 lack this tag.
+    let listed = cluster.bosun("volume restic data-a-0 -- snapshots --json");
+    for tag in listed.split('"').filter(|word| word.starts_with("generation=")) {
+        cluster.bosun(&format!("volume restic data-a-0 -- tag --remove {tag}"));
+    }
+    cluster.restore();
+    let said = cluster.until_it_says("describe pvc data-a-0", "--snapshot ");
+    let advice = said.split('`').find(|part| part.contains("--snapshot "));
+    cluster.laptop.run(advice.unwrap());
+    cluster.until_it_says("exec a-0 -- cat /data/file", later.trim());
+}
+
+#[test]
+fn a_waiting_pod_gets_the_directory_of_a_claim_that_the_backup_lacks() {
+    let cluster = &Cluster::start(User::Root);
+    cluster.back_up();
+    writers::start(cluster, "a", "busybox", "sh", WRITES_ONCE);
+    let written = cluster.laptop.until("bosun exec a-0 -- cat /data/file");
+    cluster.restore();
+    writers::apply(cluster, "a", "busybox", "sh", WRITES_ONCE);
+    let said = cluster.until_it_says("status", "--directory ");
+    let advice = said.split('`').find(|part| part.contains("--directory "));
+    cluster.laptop.run(advice.unwrap());
+    cluster.until_it_says("exec a-0 -- cat /data/file", written.trim());
 }

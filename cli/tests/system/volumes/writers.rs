@@ -6,6 +6,12 @@ use super::cluster::Cluster;
 
 /// Starts a pod that fits the level `restricted`, and is paused when its lease expires. Its command is `program -c script`.
 pub(super) fn start(cluster: &Cluster, name: &str, image: &str, program: &str, script: &str) {
+    apply(cluster, name, image, program, script);
+    cluster.bosun(&format!("rollout status statefulset/{name} --timeout 3m"));
+}
+
+/// Creates the StatefulSet of [`start`], and does not wait for its pod.
+pub(super) fn apply(cluster: &Cluster, name: &str, image: &str, program: &str, script: &str) {
     let command = json!([program, "-c", script]);
     cluster.apply(&format!(
         "apiVersion: apps/v1
@@ -29,5 +35,4 @@ spec:
   volumeClaimTemplates:
     - {{metadata: {{name: data}}, spec: {{accessModes: [ReadWriteOnce], resources: {{requests: {{storage: 10Mi}}}}}}}}"
     ));
-    cluster.bosun(&format!("rollout status statefulset/{name} --timeout 3m"));
 }

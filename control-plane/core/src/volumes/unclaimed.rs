@@ -41,7 +41,7 @@ pub struct UnclaimedDirectory {
 }
 
 impl UnclaimedDirectory {
-    /// Those of all nodes that have a measurement in `usages`.
+    /// Those that a measurement in `usages` has, and those that only a volume records, because measurements come later.
     pub fn all(snapshot: &Snapshot, usages: &BTreeMap<String, Arc<NodeUsage>>) -> Vec<Self> {
         let mut all = Vec::new();
         for (node, usage) in usages {
@@ -62,7 +62,31 @@ impl UnclaimedDirectory {
                 }
             }));
         }
+        let recorded = snapshot
+            .all::<PersistentVolume>(None)
+            .filter(|volume| is_found(volume));
+        for volume in recorded.filter(|volume| volume.metadata().deletion_timestamp.is_none()) {
+            if !all.iter().any(|listed: &Self| listed.generation.is_of(volume)) {
+                all.extend(Self::of_volume(volume));
+            }
+        }
         all
+    }
+
+    fn of_volume(volume: &PersistentVolume) -> Option<Self> {
+        let former = persistent_volume::spec(volume).claim_ref.as_ref()?;
+        Some(Self {
+            generation: Generation {
+                node: persistent_volume::only_node(volume)?.to_owned(),
+                directory: volume.metadata().name.clone(),
+                path: persistent_volume::source(volume)?.local.as_ref()?.path.clone(),
+                number: generations::of(volume),
+                ..Generation::default()
+            },
+            claim_uid: directory_owner(volume).to_owned(),
+            claim: (!former.name.is_empty()).then(|| format!("{}/{}", former.namespace, former.name)),
+            ..Self::default()
+        })
     }
 }
 
@@ -117,14 +141,11 @@ pub fn latest_for(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> Option<
         .filter(is_of_name)
         .max_by_key(|volume| generations::of(volume))?;
     Some(Generation {
-        node: persistent_volume::only_node(latest)?.to_owned(),
-        directory: latest.metadata().name.clone(),
-        path: persistent_volume::source(latest)?.local.as_ref()?.path.clone(),
-        number: generations::of(latest),
         is_of_other_claim: directory_owner(latest) != claim.metadata().uid,
         reported_owner: Some(directory_owner(latest).to_owned()),
         // The volume does not record the mark, so it counts as set.
         is_leaving: true,
+        ..UnclaimedDirectory::of_volume(latest)?.generation
     })
 }
 

@@ -52,15 +52,13 @@ pub(super) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         .await?;
     let present = &persistent_volume_claim::spec(&claim).volume_name;
     let chosen = choose(context, client, &claim, &args).await?;
-    // The volume for a directory is reserved for a claim that has none.
-    let patch = if present.is_empty() && args.directory.is_some() {
-        json!({"spec": {"volumeName": chosen}})
-    } else {
-        json!({"metadata": {"uid": claim.metadata().uid, "annotations": {ADOPT: chosen}}})
-    };
-    client
-        .patch(&claim.key(), PatchKind::Merge, &patch, false)
-        .await?;
+    // A claim without a volume gets a directory by the offer alone.
+    if persistent_volume_claim::is_bound(&claim) || args.directory.is_none() {
+        let patch = json!({"metadata": {"uid": claim.metadata().uid, "annotations": {ADOPT: chosen}}});
+        client
+            .patch(&claim.key(), PatchKind::Merge, &patch, false)
+            .await?;
+    }
     wait_for_choice(context, client, name, &chosen, args.timeout).await?;
     // The servers check an adopted generation like the claim's own, and withdraw a --keep that comes before the reports of all nodes.
     let settled = client
@@ -206,8 +204,18 @@ async fn offer(
     claim: &PersistentVolumeClaim,
     directory: &UnclaimedDirectory,
 ) -> Result<()> {
-    let present = &persistent_volume_claim::spec(claim).volume_name;
-    if present.is_empty() {
+    if !persistent_volume_claim::is_bound(claim) {
+        let named = &persistent_volume_claim::spec(claim).volume_name;
+        ensure!(
+            named.is_empty() || *named == directory.generation.directory,
+            "pvc/{} names the volume {named}, and cannot name another one; delete the claim, create it again, and repeat this command",
+            claim.metadata().name
+        );
+        // This comes first, because the claim would start empty while the volume that stands for the directory is being replaced.
+        let patch = json!({"spec": {"volumeName": directory.generation.directory}});
+        client
+            .patch(&claim.key(), PatchKind::Merge, &patch, false)
+            .await?;
         let as_latest = |volume: &mut PersistentVolume| {
             generations::set(volume, generations::next(Some(volume), context.now()));
             // The label stays, so a cluster that is restored to the earlier claim of this name still gets the data.

@@ -247,6 +247,17 @@ fn a_new_claim_starts_empty_beside_a_directory_of_its_name_only_by_choice() {
         ..VolumeDirectory::default()
     };
     report(&mut fixture, "n2", &[&elsewhere]);
+    // The advice works before the agents have sent a measurement.
+    let listed = volumes::UnclaimedDirectory::all(&fixture.snapshot(), &[].into());
+    let listed = Vec::from_iter(
+        listed
+            .iter()
+            .map(|found| (&*found.claim_uid, found.claim.as_deref())),
+    );
+    assert_eq!(
+        listed,
+        [("elsewhere", Some("team/other")), ("lost", Some("default/data"))]
+    );
     add_claim(&mut fixture, "other", "ReadWriteOnce", "1Gi");
     assert_ne!(add_pod(&mut fixture, "free", "other"), "");
     add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");

@@ -61,7 +61,9 @@ fn unclaimed(fixture: &Fixture, node: &str, directory: &VolumeDirectory) -> Vec<
         directories: vec![directory.clone()],
         ..NodeUsage::default()
     };
-    UnclaimedDirectory::all(&fixture.snapshot(), &[(node.to_owned(), usage.into())].into())
+    let mut all = UnclaimedDirectory::all(&fixture.snapshot(), &[(node.to_owned(), usage.into())].into());
+    all.retain(|found| found.generation.node == node);
+    all
 }
 
 /// A restored cluster whose backup was made after `done` of the steps, with the directories on n1 and n2.
@@ -103,9 +105,10 @@ fn no_pod_starts_on_older_data_until_a_person_chooses() {
                 let claim = fixture.get::<PersistentVolumeClaim>("data");
                 let mut conditions = persistent_volume_claim::status(&claim).conditions.iter();
                 assert!(conditions.any(|condition| condition.r#type == generations::CONDITION));
+                let listed = unclaimed(&fixture, "n2", &new);
                 assert_eq!(
-                    unclaimed(&fixture, "n2", &new)[0].claim.as_deref(),
-                    Some("default/data")
+                    (listed.len(), listed[0].claim.as_deref()),
+                    (1, Some("default/data"))
                 );
                 assert_eq!(unclaimed(&fixture, "n1", &old), []);
 

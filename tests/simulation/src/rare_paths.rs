@@ -63,6 +63,10 @@ pub(crate) enum RollbackPath {
     OtherLine,
     /// The backup lacks a node.
     UnknownNode,
+    /// The backup lacks the claim.
+    UnknownClaim,
+    /// The database has started before an unknown node brought later data.
+    TurnedUp,
     /// The claim was deleted in use, and replaced by one with another uid.
     Rescued,
     /// The person has undone a command that a backup had brought back.
@@ -74,13 +78,15 @@ pub(crate) enum RollbackPath {
 }
 
 impl RollbackPath {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 14] = [
         Self::InterruptedCommand,
         Self::DeadAtSwap,
         Self::DeadAtRestore,
         Self::Doubted,
         Self::OtherLine,
         Self::UnknownNode,
+        Self::UnknownClaim,
+        Self::TurnedUp,
         Self::Rescued,
         Self::Aborted,
         Self::Repeated,

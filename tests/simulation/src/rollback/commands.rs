@@ -90,6 +90,11 @@ impl Person<'_> {
     async fn swap(&self, command: Command, incoming: &PersistentVolumeClaim, source: &str, target: &str) {
         let placement = json!({"nodeSelector": {HOSTNAME_LABEL: target}});
         let filler = self.start_pod(incoming, INCOMING, INCOMING, placement).await;
+        if let Some(database) = self.database().await {
+            let data = &mut self.scenario.lock().data;
+            data.replaces
+                .insert(directory_of(&filler), directory_of(&database));
+        }
         if command == Command::Move {
             self.ask(incoming).await;
             let is_stopped = |view: &View| {
@@ -232,6 +237,21 @@ impl Person<'_> {
             return;
         };
         let name = &latest.metadata().name;
+        // A backup may be from within this command.
+        let named = &persistent_volume_claim::spec(&view.claim).volume_name;
+        if !named.is_empty() && named != name {
+            return self.delete(&view.claim).await;
+        }
+        // The servers refuse this if the claim has got another volume meanwhile.
+        let patch = json!({"spec": {"volumeName": name}});
+        if self
+            .client
+            .patch(&view.claim.key(), PatchKind::Merge, &patch, false)
+            .await
+            .is_err()
+        {
+            return;
+        }
         self.scenario.note(&format!("adopts the directory {name}"));
         let mut volume = latest.as_ref().clone();
         let spec = volume.spec.get_or_insert_default();
@@ -268,19 +288,16 @@ impl Person<'_> {
             sleep(LOOK).await;
         }
         self.operator.create(&volume.into()).await;
-        self.operator
-            .merge(&view.claim.key(), &json!({"spec": {"volumeName": name}}))
-            .await;
     }
 
     /// Deletes the claim of the running database by mistake, and follows the advice.
     pub(super) async fn delete_and_rescue(&self) {
         let claim = self.view().await.claim;
         self.scenario.note("deletes the claim, and rescues it");
-        self.scenario.lock().slips += 1;
         self.operator
             .delete(&claim.key(), &DeleteOptions::default())
             .await;
+        sleep(self.dice.milliseconds(0..=1_500)).await;
         self.operator
             .merge(
                 &claim.key(),
@@ -292,7 +309,6 @@ impl Person<'_> {
                 && persistent_volume_claim::is_bound(&view.claim)
         })
         .await;
-        self.scenario.lock().slips += 1;
     }
 
     /// Says that the machine of a node is off. The request fails if the node has changed meanwhile.

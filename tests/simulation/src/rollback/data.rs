@@ -10,6 +10,7 @@ use crate::world::{Life, VolumeData};
 
 const NOT_DELETED: &str = "acknowledged data is never deleted";
 const NOT_ROLLED_BACK: &str = "acknowledged data is rolled back only by a person's choice";
+const NEEDS_ATTENTION: &str = "later data needs attention as soon as its node has joined";
 
 /// A node, and the name of a volume.
 pub(super) type Directory = (String, String);
@@ -30,13 +31,41 @@ pub(super) struct Data {
     protected: BTreeSet<Directory>,
     /// The volumes with which the person has chosen to go on, whatever rows they lack. A choice counts once.
     pub(super) chosen: BTreeSet<String>,
+    /// The nodes that the restored backup lacks, each with the time by which it has joined and reported.
+    pub(super) unknown_until: BTreeMap<String, Duration>,
+    /// The directory that each copy is to replace, if the database has used it and its node is on.
+    pub(super) replaces: BTreeMap<Directory, Directory>,
+    /// The directories whose nodes have seen them replaced since their last row.
+    replaced: BTreeSet<Directory>,
+    /// A directory with acknowledged rows that nothing showed when the database started, until the cluster points it out.
+    pub(super) unseen: Option<Directory>,
+    /// That directory, and when the database started without it. A container of the lost cluster may still run there, without clients.
+    passed_over: Option<(Directory, Duration)>,
 }
 
 impl Data {
     /// Lets each container of the database write that has run since the last check. Fails if its directory lacks a row.
     pub(super) fn write(&mut self, lives: &[Life], since: Duration, now: Duration) -> Result<(), Broken> {
+        if let Some(unseen) = self
+            .unseen
+            .as_ref()
+            .filter(|(node, _)| self.has_reported(node, now))
+        {
+            return Err(Broken::new(
+                NEEDS_ATTENTION,
+                format!("{now:?}: nothing names {unseen:?}"),
+            ));
+        }
         let has_run = |life: &&Life| life.member.is_some() && life.end.is_none_or(|(end, _)| end >= since);
-        for directory in lives.iter().filter(has_run).map(directory_of) {
+        for life in lives.iter().filter(has_run) {
+            let directory = directory_of(life);
+            if self
+                .passed_over
+                .as_ref()
+                .is_some_and(|(passed, at)| *passed == directory && life.from < *at)
+            {
+                continue;
+            }
             let last_row = self.last_rows.get(&directory).copied().unwrap_or(0);
             // The directory of a claim that starts empty by choice has the time at the end of its name.
             let is_chosen = self.chosen.remove(&directory.1)
@@ -50,13 +79,32 @@ impl Data {
                     "{now:?}: the database runs with {directory:?}, which lacks row {}: {:#?}",
                     self.acknowledged, self.last_rows
                 );
-                return Err(Broken::new(NOT_ROLLED_BACK, why));
+                let unseen = self
+                    .without_sign(&directory, now)
+                    .ok_or(Broken::new(NOT_ROLLED_BACK, why))?;
+                self.passed_over = Some((unseen.clone(), now));
+                self.unseen = Some(unseen);
             }
+            self.replaced.remove(&directory);
+            self.replaced.extend(self.replaces.remove(&directory));
             self.acknowledged += 1;
             self.last_rows.insert(directory.clone(), self.acknowledged);
             self.protected.insert(directory);
         }
         Ok(())
+    }
+
+    /// The directory with the last row, if neither it nor `used` can have told the restored cluster that `used` is not the latest.
+    fn without_sign(&self, used: &Directory, now: Duration) -> Option<Directory> {
+        // A copy that the database has never used is no later generation.
+        let mut used_ones = self.protected.iter();
+        let latest = used_ones.find(|directory| self.last_rows.get(directory) == Some(&self.acknowledged))?;
+        (!self.replaced.contains(used) && !self.has_reported(&latest.0, now)).then(|| latest.clone())
+    }
+
+    /// A node that the backup has counts at once, because the cluster knows that it has to wait for that node.
+    fn has_reported(&self, node: &str, now: Duration) -> bool {
+        self.unknown_until.get(node).is_none_or(|until| now > *until)
     }
 
     /// Fails if a protected directory is gone, or the last directory with the last row.

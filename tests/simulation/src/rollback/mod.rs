@@ -2,6 +2,7 @@
 //!
 //! The other runs restore only a backup that has everything, and their invariants rely on that. Here only the data is judged.
 
+mod backups;
 mod commands;
 mod data;
 mod person;
@@ -37,8 +38,6 @@ struct State {
     data: Data,
     /// When each node that has lost power starts again.
     off_until: BTreeMap<String, Duration>,
-    /// Counts the beginnings and the ends of mistaken deletions. A backup from within one would record that deletion as meant.
-    slips: u32,
     /// What has happened, one line for each step. A failure prints it.
     journal: Vec<String>,
     reached: BTreeSet<RarePath>,

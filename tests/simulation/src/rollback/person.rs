@@ -1,8 +1,7 @@
-//! What the person does: moves and restores the database's claim, loses the cluster, restores a backup, and follows the advice of the
-//! messages. Records each choice that gives up acknowledged rows.
+//! What the person does: moves and restores the database's claim, and follows the advice of the messages after a restore of the
+//! cluster. Records each choice that gives up acknowledged rows.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bosun_client::{Client, Query};
@@ -16,15 +15,16 @@ use bosun_proto::{Key, Kind, Resource};
 use tokio::time::{sleep, timeout};
 
 use super::Scenario;
+use super::backups::Backup;
 use super::commands::Command;
 use super::view::{CLAIM, DATABASE, DATABASE_POD, View};
 use crate::dice::Dice;
 use crate::rare_paths::RollbackPath;
-use crate::workload::{LOOK, Operator, back_up, manifests, restore_from};
+use crate::workload::{LOOK, Operator, manifests};
 use crate::world::{Care, Life, elapsed};
 
 /// How long an agent may take after its start to report its directories, and to obey the orders to remove some.
-const REPORT_TIME: Duration = Duration::from_millis(1_500);
+pub(super) const REPORT_TIME: Duration = Duration::from_millis(1_500);
 
 /// The person, during the life of one cluster.
 pub(super) struct Person<'a> {
@@ -34,60 +34,37 @@ pub(super) struct Person<'a> {
     pub(super) client: Client,
     /// After a restore, the person waits for a silent node instead of declaring it off.
     waits_for_nodes: bool,
-    /// A node joins after the first backups.
-    has_late_node: bool,
 }
-
-/// When a backup was complete, after how many restores, and its file.
-type Backup = (Duration, usize, Vec<u8>);
 
 /// Does everything, and returns when the database runs again after the last restore.
 pub(super) async fn work(operator: &Operator, scenario: &Scenario) {
     let dice = &operator.dice("rollback");
-    let has_late_node = dice.one_in(4);
     let person = || Person {
         operator,
         scenario,
         dice,
         client: operator.client(0),
         waits_for_nodes: dice.one_in(3),
-        has_late_node,
     };
-    person().create_claim().await;
-    let backups = RefCell::new(vec![(elapsed(), 0, back_up(operator).await)]);
+    let backups = RefCell::default();
+    person().begin(&backups).await;
     for line in 0..dice.one_of(&[1, 2, 2, 3]) {
         let person = person();
         tokio::select! {
             biased;
             () = Box::pin(person.use_cluster()) => {}
-            never = Box::pin(keep_backing_up(operator, scenario, dice, line, &backups)) => match never {},
+            never = Box::pin(person.keep_backing_up(line, &backups)) => match never {},
         }
         Box::pin(person.restore_cluster(line, &backups)).await;
     }
     Box::pin(person().recover()).await;
 }
 
-async fn keep_backing_up(
-    operator: &Operator,
-    scenario: &Scenario,
-    dice: &Dice,
-    line: usize,
-    backups: &RefCell<Vec<Backup>>,
-) -> Infallible {
-    loop {
-        sleep(dice.milliseconds(50..=900)).await;
-        let slips = scenario.lock().slips;
-        let backup = back_up(operator).await;
-        if slips.is_multiple_of(2) && slips == scenario.lock().slips {
-            backups.borrow_mut().push((elapsed(), line, backup));
-        }
-    }
-}
-
 impl Person<'_> {
-    /// Waits for the nodes first. A late node is off until then.
-    async fn create_claim(&self) {
-        if self.has_late_node {
+    /// Waits for the nodes, and creates the claim between two backups. A late node is off until then.
+    async fn begin(&self, backups: &RefCell<Vec<Backup>>) {
+        let has_late_node = self.dice.one_in(2);
+        if has_late_node {
             let late = self.operator.shape().node_names().pop().expect("there are nodes");
             self.cut_power(&late, self.dice.milliseconds(3_000..=6_000));
         }
@@ -96,13 +73,20 @@ impl Person<'_> {
             .until_done(|client| async move { client.get(class).await })
             .await;
         let query = Query::new(Kind::Node, "");
-        let nodes = self.operator.shape().nodes - usize::from(self.has_late_node);
+        let nodes = self.operator.shape().nodes - usize::from(has_late_node);
         while !(self.client.list(&query).await).is_ok_and(|list| list.items.len() >= nodes) {
             sleep(LOOK).await;
         }
         let mut claim = manifests::claim(None);
         claim.metadata_mut().name = CLAIM.into();
+        self.back_up(0, backups).await;
         self.operator.create(&claim).await;
+        self.back_up(0, backups).await;
+        // Then the database may begin on that node.
+        if has_late_node && self.dice.one_in(2) {
+            let all = self.operator.shape().nodes;
+            self.wait_for(|view| view.ready_nodes().len() == all).await;
+        }
     }
 
     /// Returns at the moment at which the cluster is lost, which may be in the middle of a command.
@@ -113,8 +97,7 @@ impl Person<'_> {
                 if self.dice.one_in(6) {
                     self.delete_and_rescue().await;
                     self.scenario.reach(RollbackPath::Rescued);
-                } else if self.dice.one_in(4) && !self.has_late_node {
-                    // If the backup lacked the new node, no disk that the restored cluster knows would have a sign of this swap.
+                } else if self.dice.one_in(4) {
                     self.lose_node_of_database().await;
                     self.run(Command::Restore).await;
                 } else {
@@ -155,7 +138,7 @@ impl Person<'_> {
         }
     }
 
-    fn cut_power(&self, node: &str, time: Duration) {
+    pub(super) fn cut_power(&self, node: &str, time: Duration) {
         self.scenario.note(&format!("{node} loses power for {time:?}"));
         self.scenario
             .lock()
@@ -164,36 +147,26 @@ impl Person<'_> {
         self.operator.machine(node).call_for(Care::Reset);
     }
 
-    /// Goes back to any backup, of this line of history or of an earlier one.
-    async fn restore_cluster(&self, line: usize, backups: &RefCell<Vec<Backup>>) {
-        self.scenario.lock().slips = 0;
-        let index = self.dice.index(backups.borrow().len());
-        let (time, line_of_backup, backup) = backups.borrow()[index].clone();
-        if line_of_backup < line {
-            self.scenario.reach(RollbackPath::OtherLine);
-        }
-        if self.dice.one_in(3) {
-            // The node with the last rows matters most.
-            let mut nodes = self.operator.shape().node_names();
-            let is_last = |node: &&String| self.scenario.lock().data.has_last_row_on(node);
-            let last = nodes.iter().find(is_last).cloned();
-            nodes.extend(last.iter().chain(&last).cloned());
-            self.cut_power(&self.dice.one_of(&nodes), self.dice.milliseconds(6_000..=12_000));
-            self.scenario.reach(RollbackPath::DeadAtRestore);
-        }
-        self.scenario.note(&format!("restores the backup of {time:.1?}"));
-        restore_from(self.operator, backup).await;
-        self.scenario.note("the restored cluster answers");
-    }
-
     /// Applies the database's manifest, and follows the advice until all nodes are back and the database runs.
     async fn recover(&self) {
         let database = manifests::stateful_set_with_claims(DATABASE, 1);
         self.operator.create(&database).await;
+        tokio::select! {
+            biased;
+            () = Box::pin(self.follow_advice()) => {}
+            never = Box::pin(self.watch_unknown_nodes()) => match never {},
+        }
+        self.scenario.note("the database runs");
+        self.perhaps_delete_old_claims().await;
+        sleep(REPORT_TIME / 3).await;
+        self.scenario.lock().data.chosen.clear();
+    }
+
+    async fn follow_advice(&self) {
         loop {
             let view = self.view().await;
             if self.are_all_nodes_back(&view) && self.is_working(&view).await {
-                break;
+                return;
             }
             if view.nodes.len() < self.operator.shape().nodes && self.scenario.lock().data.has_rows() {
                 self.scenario.reach(RollbackPath::UnknownNode);
@@ -214,14 +187,16 @@ impl Person<'_> {
                 (5, _, None) if view.volume.is_none() && self.are_all_nodes_back(&view) => {
                     self.adopt_directory(&view).await;
                 }
+                (5, None, None)
+                    if view.volume.is_none()
+                        && view.nodes.iter().any(|found| node::is_declared_off(found)) =>
+                {
+                    self.perhaps_keep(&view).await;
+                }
                 _ => {}
             }
             sleep(LOOK).await;
         }
-        self.scenario.note("the database runs");
-        self.perhaps_delete_old_claims().await;
-        sleep(REPORT_TIME / 3).await;
-        self.scenario.lock().data.chosen.clear();
     }
 
     /// Declaring a node off is no choice of data.
@@ -285,8 +260,7 @@ impl Person<'_> {
                 self.scenario.reach(RollbackPath::DeletedOldClaim);
                 self.scenario.lock().data.release(volume);
                 self.delete(&old).await;
-                // With a late node, the old directory may be the only sign of the claim's data.
-                if !volume.is_empty() && !self.has_late_node && self.dice.one_in(2) {
+                if !volume.is_empty() && self.dice.one_in(2) {
                     self.scenario.note("erases it");
                     self.operator
                         .delete(
@@ -300,9 +274,17 @@ impl Person<'_> {
     }
 
     fn are_all_nodes_back(&self, view: &View) -> bool {
-        let last_start = self.scenario.lock().off_until.values().max().copied();
+        let state = self.scenario.lock();
         let mut nodes = view.nodes.iter();
-        last_start.is_none_or(|start| elapsed() > start + REPORT_TIME)
+        state
+            .off_until
+            .values()
+            .all(|start| elapsed() > *start + REPORT_TIME)
+            && state
+                .data
+                .unknown_until
+                .values()
+                .all(|until| elapsed() > *until + LOOK)
             && nodes.len() == self.operator.shape().nodes
             && nodes.all(|found| node::is_ready(found) && !unknown_pods::owes_report(found))
     }
@@ -316,11 +298,14 @@ impl Person<'_> {
         {
             return false;
         }
-        let database = self.client.get_as::<Pod>("default", DATABASE_POD).await;
-        let life = database
-            .ok()
-            .and_then(|found| self.running(&found.metadata().uid));
+        let life = self.database().await;
         life.is_some_and(|life| life.volumes == [view.volume_name()] && life.from + LOOK < elapsed())
+    }
+
+    /// The running container of the database.
+    pub(super) async fn database(&self) -> Option<Life> {
+        let found = self.client.get_as::<Pod>("default", DATABASE_POD).await.ok()?;
+        self.running(&found.metadata().uid)
     }
 
     /// The running container of the pod with this uid.
@@ -332,8 +317,8 @@ impl Person<'_> {
     pub(super) async fn view(&self) -> View {
         loop {
             match View::read(self.client.clone()).await {
-                Ok(view) => return view,
-                Err(_) => sleep(LOOK).await,
+                Ok(Some(view)) => return view,
+                Ok(None) | Err(_) => sleep(LOOK).await,
             }
         }
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{node, persistent_volume_claim};
-use bosun_core::volumes::doubts;
 use bosun_core::volumes::generations::{self, Generation};
+use bosun_core::volumes::{doubts, unclaimed};
 use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::{Kind, Resource};
 
@@ -27,7 +27,8 @@ pub(super) struct View {
 }
 
 impl View {
-    pub(super) async fn read(client: Client) -> Result<Self, ApiError> {
+    /// `None` until the StatefulSet has created a claim that the backup lacks.
+    pub(super) async fn read(client: Client) -> Result<Option<Self>, ApiError> {
         let mut claims: Vec<Arc<PersistentVolumeClaim>> = client
             .list_as(Query::new(Kind::PersistentVolumeClaim, "default"))
             .await?;
@@ -36,19 +37,24 @@ impl View {
                 .extract_if(.., |claim| claim.metadata().name == name)
                 .next()
         };
-        let claim = take(CLAIM).expect("each backup has the claim");
+        let Some(claim) = take(CLAIM) else {
+            return Ok(None);
+        };
         let incoming = take(INCOMING);
         let volume = match persistent_volume_claim::spec(&claim).volume_name.as_str() {
             "" => None,
-            name => Some(client.get_as("", name).await?),
+            name => match client.get_as("", name).await {
+                Err(error) if error.is_not_found() => None,
+                found => Some(found?).filter(|volume: &Arc<PersistentVolume>| !unclaimed::is_found(volume)),
+            },
         };
-        Ok(Self {
+        Ok(Some(Self {
             claim,
             incoming,
             old_claims: claims,
             volume,
             nodes: client.list_as(Query::new(Kind::Node, "")).await?,
-        })
+        }))
     }
 
     /// The name of the claim's volume, or the name that its first volume gets.

@@ -63,7 +63,7 @@ fn scheduled_backups_are_converted_and_old_snapshots_restore() {
         &format!("/run/old volume backup {CLAIM} --schedule @yearly || true"),
         "upgrade `bosun`",
     );
-    cluster.back_up();
+    cluster.bosun(&format!("volume backup {CLAIM}"));
     cluster.bosun(&format!(
         "get cronjob {CLAIM}-backup -o yaml | grep -e --keep-last=50"
     ));

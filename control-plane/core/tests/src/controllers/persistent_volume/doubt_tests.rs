@@ -249,11 +249,10 @@ fn a_new_claim_starts_empty_beside_a_directory_of_its_name_only_by_choice() {
     report(&mut fixture, "n2", &[&elsewhere]);
     // The advice works before the agents have sent a measurement.
     let listed = volumes::UnclaimedDirectory::all(&fixture.snapshot(), &[].into());
-    let listed = Vec::from_iter(
-        listed
-            .iter()
-            .map(|found| (&*found.claim_uid, found.claim.as_deref())),
-    );
+    let listed: Vec<_> = listed
+        .iter()
+        .map(|found| (&*found.claim_uid, found.claim.as_deref()))
+        .collect();
     assert_eq!(
         listed,
         [("elsewhere", Some("team/other")), ("lost", Some("default/data"))]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, PersistentVolumeClaim};
 use bosun_proto::node::{VolumeDirectory, VolumeReport};
 use bosun_proto::{Object, Resource, Time};
 
@@ -115,7 +115,11 @@ pub fn directory(snapshot: &Snapshot, node: &str, directory: &VolumeDirectory, n
         plan.writes = writes;
         return plan;
     }
-    if let Some(claim) = own.or_else(|| snapshot.find(&directory.namespace, &directory.claim)) {
+    // The claims of a namespace that is being deleted go to the bin, where later data must not end up.
+    let namespace = snapshot.find::<Namespace>("", &directory.namespace);
+    let is_ending = namespace.is_some_and(|found| found.metadata().deletion_timestamp.is_some());
+    let claim = own.or_else(|| snapshot.find(&directory.namespace, &directory.claim));
+    if let Some(claim) = claim.filter(|_| !is_ending) {
         plan.writes
             .extend(note_generation(snapshot, claim, directory, found.clone()));
     }
@@ -126,7 +130,7 @@ pub fn directory(snapshot: &Snapshot, node: &str, directory: &VolumeDirectory, n
             plan.writes.push(creation(snapshot, unclaimed, now));
         }
         // The lost cluster has taken the directory out of the bin.
-        Some(stored) if is_released_record_of(stored, &found) => {
+        Some(stored) if is_record_of(stored, &found) && (is_ending || is_released(stored)) => {
             let mut later = stored.as_ref().clone();
             later
                 .metadata_mut()
@@ -150,11 +154,12 @@ fn creation(snapshot: &Snapshot, mut volume: PersistentVolume, now: Time) -> Wri
     Write::Create(volume.into())
 }
 
-fn is_released_record_of(volume: &PersistentVolume, found: &Generation) -> bool {
-    found.is_of(volume)
-        && persistent_volume::status(volume).phase == persistent_volume::phase::RELEASED
-        && volume.metadata().deletion_timestamp.is_none()
-        && !unclaimed::is_found(volume)
+fn is_record_of(volume: &PersistentVolume, found: &Generation) -> bool {
+    found.is_of(volume) && volume.metadata().deletion_timestamp.is_none() && !unclaimed::is_found(volume)
+}
+
+fn is_released(volume: &PersistentVolume) -> bool {
+    persistent_volume::status(volume).phase == persistent_volume::phase::RELEASED
 }
 
 /// The write for a claim whose volume is older than the directory. The directory is that of the claim, or of another one with its name.

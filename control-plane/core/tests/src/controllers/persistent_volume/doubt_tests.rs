@@ -278,6 +278,7 @@ fn a_new_claim_starts_empty_beside_a_directory_of_its_name_only_by_choice() {
 fn a_new_claim_waits_for_a_node_that_has_been_off_since_the_restore() {
     for way_out in ["the node returns", "keep", "delete the node"] {
         let mut fixture = cluster();
+        fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
         restore(&mut fixture);
         report(&mut fixture, "n1", &[]);
         add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
@@ -287,6 +288,19 @@ fn a_new_claim_waits_for_a_node_that_has_been_off_since_the_restore() {
         for said in [why_it_waits(&fixture, "user"), attention(&fixture)] {
             assert!(said.contains("`bosun delete node n2`"), "{said}");
         }
+        let rehearsal = bosun_core::rehearsal::begin(&fixture.snapshot(), &[]).unwrap();
+        let problems = ProblemReport::of(
+            &rehearsal,
+            None,
+            |kind| kind == Kind::PersistentVolumeClaim,
+            fixture.now(),
+        );
+        assert!(
+            problems
+                .items
+                .iter()
+                .all(|item| item.problem.reason != "SilentNode")
+        );
         let first = volumes::first_volume_name(&fixture.get("data"));
         match way_out {
             "the node returns" => report(&mut fixture, "n2", &[]),
@@ -300,7 +314,7 @@ fn a_new_claim_waits_for_a_node_that_has_been_off_since_the_restore() {
 
 #[test]
 fn a_claim_that_has_started_empty_takes_the_data_of_a_node_that_joins_later() {
-    for is_claim_in_backup in [true, false] {
+    for (is_claim_in_backup, is_chosen) in [(true, false), (false, false), (true, true)] {
         let mut fixture = cluster();
         let mut backup = fixture.backup();
         add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
@@ -319,14 +333,18 @@ fn a_claim_that_has_started_empty_takes_the_data_of_a_node_that_joins_later() {
         if !is_claim_in_backup {
             add_claim(&mut fixture, "data", "ReadWriteOnce", "1Gi");
         }
+        if is_chosen {
+            annotate(&mut fixture, "data", ADOPT, &lost.name);
+        }
         assert_ne!(add_pod(&mut fixture, "user", "data"), "");
         assert_ne!(volume_of(&fixture, "data").metadata().name, lost.name);
         fixture.advance(2);
         fixture.add_node("n3", &[]);
         report(&mut fixture, "n3", &[&lost]);
+        let said = attention(&fixture);
         assert!(
-            attention(&fixture).contains("NewerGeneration: node n3"),
-            "{is_claim_in_backup}"
+            said.contains("UnclaimedDirectory") && said.contains("NewerGeneration: node n3") != is_chosen,
+            "{said}"
         );
     }
 }

@@ -95,6 +95,28 @@ fn a_restore_rescues_a_deleted_claim_and_still_finds_its_later_data() {
 }
 
 #[test]
+fn a_restored_deletion_of_a_namespace_puts_no_later_data_into_the_bin() {
+    for is_later in [false, true] {
+        let mut fixture = database();
+        let mut label = directory(&fixture);
+        // The lost cluster has taken the claim out of the bin.
+        label.generation += u64::from(is_later);
+        let mut ending = fixture.get::<Namespace>("default");
+        ending.metadata_mut().deletion_timestamp = Some(fixture.now());
+        let stored = fixture.snapshot().get(&ending.key()).unwrap().clone();
+        fixture.must(vec![Write::replace(&stored, ending)]);
+        fixture.restore(&fixture.backup());
+        report(&mut fixture, "n1", &[&label]);
+        report(&mut fixture, "n2", &[]);
+        fixture.stop_all();
+        fixture.advance(5);
+        assert_eq!(fixture.snapshot().count(Kind::PersistentVolumeClaim), 0);
+        assert_eq!(bin(&fixture).is_empty(), is_later);
+        assert_eq!(attention(&fixture).contains("UnclaimedDirectory"), is_later);
+    }
+}
+
+#[test]
 fn a_restore_rescues_only_the_deleted_claims_of_people() {
     for (metadata, is_deleted, expected) in [
         ("labels: {}", true, true),

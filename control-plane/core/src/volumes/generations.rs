@@ -65,7 +65,8 @@ impl Generation {
         let metadata = claim.metadata();
         format!(
             "node {} has later data of persistentvolumeclaim {:?} than the restored cluster knows: use that data with \
-             `bosun volume adopt {} -n {}`, or add --keep to that command to go on with the earlier data",
+             `bosun volume adopt {} -n {}`, or add --keep to that command to go on with the claim's present data. \
+             Neither choice deletes the other data",
             self.node, metadata.name, metadata.name, metadata.namespace
         )
     }

@@ -153,7 +153,8 @@ impl EntryArgs {
             .as_ref()
             .map_or_else(String::new, |volume| format!(" with the volume {volume}"));
         format!(
-            "the bin of namespace {} has no claim {}{volume}; see `bosun volume bin`. Only administrators see the claims of a deleted namespace",
+            "the bin of namespace {} has no claim {}{volume}; see `bosun volume bin`. The claims of a deleted namespace get there when its \
+             pods have ended, and only administrators see them",
             context.namespace(),
             self.claim
         )

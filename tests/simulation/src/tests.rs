@@ -11,8 +11,8 @@ use crate::report::Report;
 const REPEATED_SEED: u64 = 145;
 /// Between them, these seeds have one, three and five servers.
 const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
-/// In these, a person aborts a restored command, and chooses a generation. In 274 and the next, a backup refers to a directory
-/// that the person has deleted since. In the last, a pod of the backup still runs with the newer directory.
+/// The first three catch the planted bugs: a person aborts a restored command, and chooses a generation. In the others, the claim is
+/// rescued. In 831417824, the backup lacks the claim and the node with its data.
 const ROLLBACK_SEEDS: [u64; 6] = [13, 18, 1, 274, 831_417_824, 151_520_674];
 
 fn check(seed: u64) -> Report {

@@ -6,6 +6,7 @@ mod claim_tests;
 mod clone_tests;
 mod deletion_tests;
 mod doubt_tests;
+mod empty_start_tests;
 mod facts_tests;
 mod generation_tests;
 mod rescue_tests;

@@ -56,7 +56,7 @@ use crate::job_records::JobRecords;
 use crate::leader;
 use crate::nodes::{ImageTransfers, PodKeys, Sessions};
 use crate::replica::Replica;
-use crate::retained_logs::PeerServers;
+use crate::retained_logs::{PeerServers, RetainedLogs};
 use crate::reviews::Transport;
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
@@ -82,6 +82,7 @@ pub struct Server {
     /// Set when this server must not go on as it is, because of its cluster.
     ending: watch::Receiver<Option<ServerStop>>,
     audit_log: AuditLog,
+    records: (JobRecords, RetainedLogs),
     traces: Option<Traces>,
     _data_directory: DataDirectory,
 }
@@ -128,7 +129,7 @@ impl Server {
         let stop = CancellationToken::new();
         let traces = traces(&replica, &host, &config, &membership_loop, &stop);
         let forwarder = forwarder(&replica, &host);
-        let (api, routes) = routes(RouteParts {
+        let (api, routes, records) = routes(RouteParts {
             replica: &replica,
             sessions: &sessions,
             host: &host,
@@ -162,6 +163,7 @@ impl Server {
             ending: membership_loop.ending.subscribe(),
             keeping: bosun_host::spawn(membership_loop.run()),
             audit_log,
+            records,
             traces,
             _data_directory: data_directory,
         })
@@ -234,6 +236,8 @@ impl Server {
         drop(self.leading.await);
         drop(self.keeping.await);
         self.audit_log.flush().await;
+        // The caller may remove the data directory next, or start another server in it.
+        tokio::join!(self.records.0.close(), self.records.1.close());
         self.replica.raft().shutdown().await;
         // Last, because the collector may not answer. As long as raft runs, no other server can lead.
         if let Some(traces) = &self.traces {
@@ -352,7 +356,7 @@ async fn routes(
         traces,
         end,
     }: RouteParts<'_>,
-) -> (Api, Routes) {
+) -> (Api, Routes, (JobRecords, RetainedLogs)) {
     let others = PeerServers::new(replica.clone(), host, membership_loop.server.address.clone());
     let retained_logs = retained_logs(config, host, others.clone());
     bosun_host::spawn(retained_logs.clone().sweep(end.clone()));
@@ -369,7 +373,7 @@ async fn routes(
         replica: replica.clone(),
         host: host.clone(),
         logs,
-        job_records,
+        job_records: job_records.clone(),
         pod_streams,
         pod_connector,
         webhooks: Transport::new(replica, host, ports, config.webhooks.clone()),
@@ -395,7 +399,7 @@ async fn routes(
     warnings.watch_health(&rest.objects_service, &rest.end);
     let runs = Arc::new(RetainedLogsService {
         api: api.clone(),
-        logs: retained_logs,
+        logs: retained_logs.clone(),
         replica: replica.clone(),
     });
     let mut routes = Routes::builder();
@@ -417,7 +421,8 @@ async fn routes(
         .add_service(replica.raft().service())
         .add_service(health_service().await);
     reflection::add_to(&mut routes);
-    (api, rest::add_rest_routes(routes.routes(), rest))
+    let routes = rest::add_rest_routes(routes.routes(), rest);
+    (api, routes, (job_records, retained_logs))
 }
 
 /// Sets our limits for the size of messages.

@@ -109,6 +109,12 @@ impl JobRecords {
         records
     }
 
+    /// [`RecordStore::close`]
+    pub(crate) async fn close(&self) {
+        self.of_cron_jobs.close().await;
+        self.of_other_jobs.close().await;
+    }
+
     async fn record(&self) {
         let mut snapshots = self.replica.subscribe();
         let mut reached = self.latest_version().await;

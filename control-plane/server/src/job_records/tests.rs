@@ -197,3 +197,18 @@ async fn a_record_that_is_late_or_unreadable_does_not_count_as_absent() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_closed_store_has_finished_the_work_of_a_cancelled_caller() {
+    let directory = tempfile::tempdir().unwrap();
+    let store: Store = Arc::new(RecordStore::new(&Host::system(), directory.path().into(), LIMITS));
+    let (release, released) = std::sync::mpsc::channel();
+    let mut writing = Box::pin(store.with(move |_| released.recv()));
+    assert!(futures::poll!(&mut writing).is_pending());
+    drop(writing);
+    let mut closing = Box::pin(store.close());
+    assert!(futures::poll!(&mut closing).is_pending());
+    release.send(()).unwrap();
+    closing.await;
+    assert_eq!(store.with(|_| ()).await, None);
+}

@@ -27,7 +27,7 @@ pub(crate) struct RecordStore<R> {
     /// Read from disk when they are first needed.
     files: Mutex<Option<RecordFiles<R>>>,
     /// Only one task uses the files at a time. The others wait without occupying a thread.
-    turn: Semaphore,
+    turn: Arc<Semaphore>,
 }
 
 impl<R: FileRecord> RecordStore<R> {
@@ -38,18 +38,26 @@ impl<R: FileRecord> RecordStore<R> {
             directory,
             limits,
             files: Mutex::default(),
-            turn: Semaphore::new(1),
+            turn: Arc::new(Semaphore::new(1)),
         }
     }
 
-    /// Uses the files on a worker thread; `None` if that failed.
+    /// Waits for the work in progress, and refuses all later work.
+    pub(crate) async fn close(&self) {
+        let _turn = self.turn.acquire().await;
+        self.turn.close();
+    }
+
+    /// Uses the files on a worker thread; `None` if that failed, or the store is closed.
     pub(crate) async fn with<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&mut RecordFiles<R>) -> T + Send + 'static,
     ) -> Option<T> {
         let store = Arc::clone(self);
-        let _turn = self.turn.acquire().await.ok()?;
+        let turn = Arc::clone(&self.turn).acquire_owned().await.ok()?;
         let done = self.host.workers.run("records", move || {
+            // The worker goes on if the caller is cancelled.
+            let _turn = turn;
             let mut files = store.files.lock();
             let open = || RecordFiles::open(Arc::clone(&store.host.disk), &store.directory, store.limits);
             work(files.get_or_insert_with(open))

@@ -69,6 +69,11 @@ impl RetainedLogs {
         }
     }
 
+    /// [`RecordStore::close`]
+    pub(crate) async fn close(&self) {
+        self.store.close().await;
+    }
+
     /// Regularly removes old files, until the server stops.
     pub(crate) async fn sweep(self, end: CancellationToken) {
         loop {

@@ -63,8 +63,11 @@ impl SentVolumes {
                     .and_then(|(claim, stored)| generations::obstacle(snapshot, claim, stored)),
             };
             if self.0.get(&key) != Some(&sent) {
-                let claim =
-                    claim.filter(|claim| persistent_volume_claim::is_bound(claim) && sent.obstacle.is_none());
+                // A directory that a newer generation stops gets its mark at once, because no pod uses it before the adoption.
+                let is_outdated = stored.is_some_and(|stored| generations::newer(stored).is_some());
+                let claim = claim.filter(|claim| {
+                    persistent_volume_claim::is_bound(claim) && (sent.obstacle.is_none() || is_outdated)
+                });
                 claimed_volumes.push(ClaimedVolume {
                     obstacle: sent.obstacle.clone().unwrap_or_default(),
                     ..claimed_volume(snapshot, &key, claim.map(AsRef::as_ref), node)
@@ -103,6 +106,7 @@ fn claimed_volume(
         is_for_many_nodes: claim.is_some_and(|claim| !persistent_volume_claim::has_single_writer(claim)),
         generation: volume.map_or(0, |volume| generations::of(volume)),
         obstacle: String::new(),
-        is_leaving: claim.is_some_and(|claim| maintenance::condition(claim).is_some()),
+        is_leaving: claim.is_some_and(|claim| maintenance::condition(claim).is_some())
+            || volume.is_some_and(|volume| generations::newer(volume).is_some()),
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_proto::Resource;
 use bosun_proto::node::{ClaimedVolume, Settings, VolumeDirectory, VolumeRemoval, VolumeReport};
 use bosun_runtime::{HostPathKind, MountSource, Runtime};
 use tokio::sync::mpsc;
@@ -162,6 +163,18 @@ impl ClaimedVolumes {
         }
     }
 
+    fn mark_leaving(&self, name: String, claim: String, tasks: &mut JoinSet<()>) {
+        let (host, directories) = (self.host.clone(), Arc::clone(&self.directories));
+        bosun_host::spawn_in(tasks, async move {
+            let marked = host
+                .workers
+                .run(WORKER, move || directories.mark_leaving(&name, &claim));
+            if let Err(error) = marked.await.flatten() {
+                tracing::warn!(%error, "cannot mark the directory of a volume as outdated");
+            }
+        });
+    }
+
     fn forget(&mut self, claim: &ClaimName) {
         if let Some((_, task)) = self.wanted.remove(claim) {
             task.abort();
@@ -258,6 +271,11 @@ impl<R: Runtime> Agent<R> {
                 self.claimed_volumes.provide(claim, wanted.clone(), tasks);
             } else {
                 self.claimed_volumes.forget(&claim);
+                if let Some(volume) = claimed.volume.as_ref().filter(|_| claimed.is_leaving) {
+                    let name = volume.metadata().name.clone();
+                    self.claimed_volumes
+                        .mark_leaving(name, claim.1, &mut self.request_tasks);
+                }
             }
             let settings = &mut self.node.settings;
             is_news |= settings.set_claim(&claimed.namespace, &claimed.claim, data);

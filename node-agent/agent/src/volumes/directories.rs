@@ -115,6 +115,14 @@ impl VolumeDirectories {
         Ok(files)
     }
 
+    /// Marks a directory that no pod may use as leaving. Creates nothing.
+    pub(crate) fn mark_leaving(&self, name: &str, claim: &str) -> io::Result<()> {
+        let _alone = self.changing.lock();
+        let directory = self.directory(name).map_err(io::Error::other)?;
+        Label::read(&*self.disk, &directory)?
+            .map_or(Ok(()), |label| label.mark_leaving(&*self.disk, &directory, claim))
+    }
+
     /// Where the files of the volume with this name are, if it is on this node.
     pub(crate) fn files_of(&self, name: &str) -> Result<PathBuf, String> {
         Ok(self.directory(name)?.join(FILES))

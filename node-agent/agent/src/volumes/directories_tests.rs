@@ -228,3 +228,21 @@ fn only_the_claim_of_the_label_says_whether_the_directory_is_being_replaced() {
         );
     }
 }
+
+#[test]
+fn a_directory_that_no_pod_may_use_gets_the_mark_of_its_own_claim() {
+    let directory = tempfile::tempdir().unwrap();
+    let volumes = VolumeDirectories::new(&Host::system(), directory.path());
+    volumes.mark_leaving(NAME, "data").unwrap();
+    assert_eq!(volumes.list(), []);
+    let wanted = WantedDirectory {
+        name: NAME.to_owned(),
+        claim: "data".to_owned(),
+        ..WantedDirectory::default()
+    };
+    volumes.provide(&wanted).unwrap();
+    for (claim, expected) in [("other", false), ("data", true)] {
+        volumes.mark_leaving(NAME, claim).unwrap();
+        assert_eq!(volumes.list()[0].is_leaving, expected, "{claim}");
+    }
+}

@@ -118,6 +118,17 @@ impl Label {
         })
     }
 
+    /// Marks the directory of this claim as leaving, and keeps the time of its label.
+    pub(super) fn mark_leaving(self, disk: &dyn Disk, directory: &Path, claim: &str) -> io::Result<()> {
+        match self.details {
+            Some(mut details) if details.claim == claim && !details.is_leaving => {
+                details.is_leaving = true;
+                disk.write_atomically(&directory.join(DETAILS), &serde_json::to_vec(&details)?)
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Whether the order is about the data that the directory has now.
     pub(super) fn allows(&self, removal: &VolumeRemoval) -> bool {
         let is_same_claim = self.claim_uid == removal.claim_uid;

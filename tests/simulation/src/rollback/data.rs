@@ -33,7 +33,7 @@ pub(super) struct Data {
     pub(super) chosen: BTreeSet<String>,
     /// The nodes that the restored backup lacks, each with the time by which it has joined and reported.
     pub(super) unknown_until: BTreeMap<String, Duration>,
-    /// The directory that each copy is to replace, if the database has used it and its node is on.
+    /// The directory that each copy or adopted directory is to replace, if the database has used it and its node is on.
     pub(super) replaces: BTreeMap<Directory, Directory>,
     /// The directories whose nodes have seen them replaced since their last row.
     replaced: BTreeSet<Directory>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bosun_client::{Client, Query};
 use bosun_core::kinds::node::{self, unknown_pods};
-use bosun_core::kinds::{persistent_volume, persistent_volume_claim};
+use bosun_core::kinds::{persistent_volume, persistent_volume_claim, pod};
 use bosun_core::volumes::generations::{ADOPT, Generation};
 use bosun_core::volumes::maintenance;
 use bosun_proto::core_v1::Pod;
@@ -241,6 +241,25 @@ impl Person<'_> {
             self.scenario.reach(RollbackPath::Adopted);
             if newer.is_of_other_claim {
                 self.offer(view, newer).await;
+            }
+            let pod = self.client.get_as::<Pod>("default", DATABASE_POD).await;
+            let waiting = pod
+                .ok()
+                .filter(|pod| !pod::status(pod).container_statuses.is_empty());
+            // The agent of the present directory has heard of the claim, and stays on until the pod is stopped.
+            if let Some(pod) = waiting.filter(|pod| !pod::is_terminating(pod)) {
+                let node = pod::spec(&pod).node_name.clone();
+                let mut state = self.scenario.lock();
+                if state
+                    .off_until
+                    .get(&node)
+                    .is_none_or(|start| elapsed() > *start + REPORT_TIME)
+                {
+                    state
+                        .data
+                        .replaces
+                        .insert((newer.node.clone(), newer.directory.clone()), (node, present));
+                }
             }
             // This is no choice: the message promises the later data, so following it must cost no row.
             self.adopt(&newer.directory).await;

@@ -109,6 +109,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Rollout(args) => verbs::rollout::run(context, args).await,
         Verb::Trigger(args) => verbs::trigger::run(context, args).await,
         Verb::Stop(args) => verbs::stop::run(context, args).await,
+        Verb::Resolve(args) => verbs::resolve::run(context, args).await,
         Verb::Retry(args) => verbs::retry::run(context, args).await,
         Verb::Pause(args) => verbs::pause::run(context, args).await,
         Verb::Suspend(args) => verbs::suspend::run_suspend(context, args).await,

@@ -70,6 +70,7 @@ macro_rules! for_each_kind {
             51 CsiStorageCapacity csi_storage_capacity storage::v1 plain ["storage.k8s.io" "csistoragecapacities" "csistoragecapacity" [] namespaced [] 7];
             52 CsiNode csi_node storage::v1 spec_and_status ["storage.k8s.io" "csinodes" "csinode" [] cluster [] 8];
             53 VolumeAttachment volume_attachment storage::v1 spec_and_status ["storage.k8s.io" "volumeattachments" "volumeattachment" [] cluster [] 8];
+            54 LostPod lost_pod records::v1 plain ["bosun.dev" "lostpods" "lostpod" [] namespaced [] 10];
         }
     };
 }

@@ -28,6 +28,11 @@ pub const LEASE_EXPIRED: &str = "LeaseExpired";
 pub const NODE_SHUTDOWN: &str = "NodeShutdown";
 /// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods. Only servers of 0.6.0 read it.
 pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
+/// Part of `status.declaredFeatures` of a node whose agent asks for the permission to start, and answers for lost pods.
+pub const REPORTS_LOST_PODS: &str = "bosun.dev/reports-lost-pods";
+/// The condition in an agent's copy of a lost pod: the servers want to know how the pod has ended. The message is the boot in which the
+/// pod may have started.
+pub const END_WANTED: &str = "bosun.dev/EndWanted";
 /// Part of `status.declaredFeatures` of a node that can pause no container.
 pub const CANNOT_PAUSE: &str = "bosun.dev/cannot-pause";
 /// The annotation of a Node that tells its agent's data directory from a copy of that directory.
@@ -94,6 +99,21 @@ impl OnNodeLoss {
 
 fn policy(pod: &Pod) -> Option<&NodeLossPolicy> {
     pod.status.as_ref()?.on_node_loss.as_ref()
+}
+
+/// Whether the pod needs a permission to start, and is never started again.
+pub fn is_at_most_once(pod: &Pod) -> bool {
+    policy(pod).is_some_and(|policy| policy.at_most_once)
+}
+
+/// The boot of its node for which the servers have permitted the pod's start.
+pub fn permitted_boot(pod: &Pod) -> Option<&str> {
+    Some(policy(pod)?.permitted_boot.as_str()).filter(|boot| !boot.is_empty())
+}
+
+/// Whether the pod has certainly not started, because it lacks the permission.
+pub fn awaits_permission(pod: &Pod) -> bool {
+    is_at_most_once(pod) && permitted_boot(pod).is_none()
 }
 
 /// How much later than other pods this one is paused or stopped, and replaced.

@@ -14,7 +14,9 @@ const TASKS: &[(&str, &[&str])] = &[
     ),
     (
         "Keep Jobs going",
-        &["trigger", "stop", "retry", "suspend", "resume", "pause"],
+        &[
+            "trigger", "stop", "retry", "resolve", "suspend", "resume", "pause",
+        ],
     ),
     (
         "Deploy and change",

@@ -111,6 +111,8 @@ pub(crate) enum Verb {
     Stop(verbs::stop::Args),
     /// Run the failed part of a Job or a pipeline again
     Retry(verbs::retry::Args),
+    /// Settle a run whose result is unknown
+    Resolve(verbs::resolve::Args),
     /// Pause Jobs, and keep CronJobs from starting any
     Suspend(verbs::suspend::Args),
     /// Resume what `bosun suspend` has suspended
@@ -197,6 +199,7 @@ impl Verb {
             | Self::Trigger(_)
             | Self::Stop(_)
             | Self::Retry(_)
+            | Self::Resolve(_)
             | Self::Suspend(_)
             | Self::Resume(_)
             | Self::Pause(_)
@@ -314,6 +317,8 @@ mod tests {
         "rollout resume deploy/x",
         "retry job/x --dry-run=server",
         "retry cronjob x",
+        "retry job/x --unknown",
+        "resolve job/x --as complete",
         "retry pipeline/x --from y",
         "stop pipeline/x --run x-1",
         "trigger cronjob/x --from 2026-01-01 --again",

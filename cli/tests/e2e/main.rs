@@ -48,6 +48,7 @@ mod shutdown;
 mod stateful_sets;
 mod supervisor;
 mod traces;
+mod unknown_results;
 mod volume_backups;
 mod volume_bin;
 

@@ -90,15 +90,12 @@ fn a_limit_or_a_second_signal_ends_the_grace_period() {
 }
 
 #[test]
-fn a_job_that_exits_with_0_on_sigterm_is_complete_and_gets_a_warning() {
+fn a_job_that_exits_with_0_on_sigterm_has_an_unknown_result() {
     let cluster = Cluster::of_server_alone();
     let agent = cluster.start_agent();
     cluster.apply(job("work", &format!("trap 'exit 0' TERM; echo up; {WAIT}")));
     cluster.wait_line(&cluster.wait_pod_of("work"), "up");
     agent.signal(Signal::TERM);
     agent.end().succeeded();
-    cluster.ok("wait job/work --for condition=Complete");
-    let described = cluster.ok("describe job work");
-    let is_warning = |line: &str| line.contains("Warning") && line.contains("SucceededDuringShutdown");
-    assert!(described.lines().any(is_warning), "{described}");
+    cluster.wait_field("job/work", ".status.lostWork.result", "Unknown");
 }

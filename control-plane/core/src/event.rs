@@ -2,6 +2,7 @@
 //!
 //! A repeated note only raises the count of the existing Event, so that repetition takes no space.
 
+use bosun_proto::Resource;
 use bosun_proto::core_v1::{Event, EventSource, ObjectReference};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
@@ -73,6 +74,19 @@ pub fn about_server(server: &str, reason: &str, message: String, now: Time) -> E
         r#type: "Warning".to_owned(),
         ..first_from(source, now)
     }
+}
+
+/// The Events from [`about_server`].
+pub(crate) fn of_servers(snapshot: &Snapshot) -> impl Iterator<Item = &std::sync::Arc<Event>> {
+    let events = snapshot.list_after(&bosun_proto::Key::new(
+        bosun_proto::Kind::Event,
+        "default",
+        "server.",
+    ));
+    let named = events.take_while(|event| {
+        event.metadata().namespace == "default" && event.metadata().name.starts_with("server.")
+    });
+    named.filter_map(Event::from_object)
 }
 
 /// An Event that this source reports for the first time.

@@ -34,6 +34,7 @@ pub mod refusal;
 pub mod rehearsal;
 pub mod reserved_names;
 pub mod resource_amounts;
+pub mod results;
 pub mod root_ca;
 pub mod scale;
 pub mod stamp;

@@ -131,6 +131,9 @@ pub(crate) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
             Some(window) if !(1..=REASON_BYTES_MAX).contains(&window.reason.len()) => {
                 format!("the reason must have 1 to {REASON_BYTES_MAX} bytes")
             }
+            Some(window) if window.reason.contains(char::is_control) => {
+                "the reason must be one line without control characters".to_owned()
+            }
             Some(_) if name == CLUSTER_WINDOW_ANNOTATION && new.metadata().name != SETTINGS_NAMESPACE => {
                 format!("is a setting of the whole cluster: put it on {SETTINGS_NAMESPACE}")
             }

@@ -108,7 +108,7 @@ fn harmless(original: &Object, namespaces: &[String]) -> Option<Object> {
         | Object::ClusterRoleBinding(_) | Object::PersistentVolume(_) | Object::PersistentVolumeClaim(_)
         | Object::StorageClass(_) | Object::CsiDriver(_) | Object::CsiStorageCapacity(_) | Object::CsiNode(_)
         | Object::Service(_) | Object::Endpoints(_) | Object::EndpointSlice(_) | Object::Ingress(_)
-        | Object::IngressClass(_) | Object::NetworkPolicy(_) | Object::LoadedImage(_) | Object::ImagePrefetch(_)
+        | Object::IngressClass(_) | Object::NetworkPolicy(_) | Object::LoadedImage(_) | Object::ImagePrefetch(_) | Object::LostPod(_)
         | Object::CustomObject(_) | Object::CustomResourceDefinition(_) | Object::ApiService(_)
         | Object::ValidatingAdmissionPolicy(_) | Object::ValidatingAdmissionPolicyBinding(_) => {}
     }

@@ -9,6 +9,8 @@
 //! | removed | `records`, `is_removed` | The control plane no longer wants it. Its containers are being stopped, and nothing is reported | The record is dropped when the last container has ended |
 //! | finished | `finished` | The control plane has it in a final phase. The agent keeps its output for a time, and never starts it again | Forgotten if it is deleted or the initial pod list lacks it. If that list has it in an earlier phase, it gets a record that only reports its end again |
 //!
+//! A pod whose end the servers ask for becomes active in any state, and is stopped and reported.
+//!
 //! Any pod that the initial pod list has in `finished_uids` becomes finished, and so does a new pod whose phase is final. A removed or
 //! recovered pod can be finished at the same time. Then its containers are stopped, but its output stays.
 
@@ -21,6 +23,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_runtime::{ContainerId, Inventory, RunState, RuntimeEvent};
 
+use crate::pod::once;
 use crate::pod::{Cause, ContainerRecord, Phase, PodRecord, forgotten_record, lifecycle, new_record};
 
 /// All pods of the agent.
@@ -303,6 +306,20 @@ impl Pods {
     }
 
     fn assign(&mut self, uid: Arc<str>, pod: Pod, now: WallTime, changes: &mut Changes) {
+        if once::asked_boot(&pod).is_some() {
+            let was_finished = self.finished.remove(&uid).is_some();
+            let found = self.recovered.remove(&uid).unwrap_or_default();
+            let record = self.records.entry(Arc::clone(&uid)).or_insert_with(|| {
+                if was_finished {
+                    forgotten_record(pod, now)
+                } else {
+                    new_record(pod, &found, now)
+                }
+            });
+            once::give_up(record, now);
+            changes.to_advance.insert(uid);
+            return;
+        }
         if self.finished.contains_key(&uid) {
             return;
         }

@@ -55,7 +55,7 @@ pub struct TotalUsage {
     pub cpu_millis: u64,
     /// The most memory in use at one time, without the page cache.
     pub peak_memory_bytes: u64,
-    /// The amounts are only from samples, so the real ones may be higher.
+    /// The amounts are only from samples, or from the largest of several processes, so the real ones may be higher.
     pub is_sampled: bool,
     /// The real peak may be lower, because the process may have inherited it from its parent.
     pub is_memory_upper_bound: bool,
@@ -85,7 +85,7 @@ impl TotalUsage {
 
 impl Ended {
     /// The exit of a container whose exit code is lost.
-    pub(crate) fn unknown(why: &str, started_at: Option<WallTime>, finished_at: WallTime) -> Self {
+    pub fn unknown(why: &str, started_at: Option<WallTime>, finished_at: WallTime) -> Self {
         Self {
             exit_code: KILLED,
             signal: 0,

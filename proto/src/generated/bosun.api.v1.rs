@@ -2838,7 +2838,7 @@ pub struct FindJobRecordsRequest {
     /// Only the Jobs of this name. There may have been several.
     #[prost(string, tag = "3")]
     pub job: ::prost::alloc::string::String,
-    /// Only Jobs with this result: Complete, Failed, Skipped or Deleted.
+    /// Only Jobs with this result: Complete, Failed, Unknown, Skipped or Deleted.
     #[prost(string, tag = "4")]
     pub result: ::prost::alloc::string::String,
     /// How many records to return at most; 0 for as many as fit into an answer.
@@ -2867,6 +2867,9 @@ pub struct FindJobRecordsRequest {
     /// How many records of each CronJob to return at most; 0 for any number. Jobs without a CronJob count together, by namespace.
     #[prost(uint32, tag = "11")]
     pub limit_per_cron_job: u32,
+    /// The next_page_token of the previous answer. limit_per_cron_job counts for each page.
+    #[prost(string, tag = "12")]
+    pub page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for FindJobRecordsRequest {
     const NAME: &'static str = "FindJobRecordsRequest";
@@ -2890,6 +2893,9 @@ pub struct FindJobRecordsResponse {
     /// The request has asked for due times, and all servers account for them.
     #[prost(bool, tag = "3")]
     pub has_due_times: bool,
+    /// With more: asks for the older ones.
+    #[prost(string, tag = "4")]
+    pub next_page_token: ::prost::alloc::string::String,
 }
 impl ::prost::Name for FindJobRecordsResponse {
     const NAME: &'static str = "FindJobRecordsResponse";
@@ -3660,6 +3666,8 @@ pub mod job_result {
         Failed = 2,
         /// The Job was cancelled or deleted before it had ended.
         Deleted = 3,
+        /// The Job may have done its work, but nobody has seen that. Wait returns another outcome once the node or a person has told.
+        Unknown = 4,
     }
     impl Outcome {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -3672,6 +3680,7 @@ pub mod job_result {
                 Self::Complete => "COMPLETE",
                 Self::Failed => "FAILED",
                 Self::Deleted => "DELETED",
+                Self::Unknown => "UNKNOWN",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3681,6 +3690,7 @@ pub mod job_result {
                 "COMPLETE" => Some(Self::Complete),
                 "FAILED" => Some(Self::Failed),
                 "DELETED" => Some(Self::Deleted),
+                "UNKNOWN" => Some(Self::Unknown),
                 _ => None,
             }
         }
@@ -4379,7 +4389,7 @@ pub mod jobs_server {
 pub struct Object {
     #[prost(
         oneof = "object::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54"
     )]
     pub kind: ::core::option::Option<object::Kind>,
 }
@@ -4705,6 +4715,12 @@ pub mod object {
                 super::super::super::super::k8s::io::api::storage::v1::VolumeAttachment,
             >,
         ),
+        #[prost(message, tag = "54")]
+        LostPod(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::records::v1::LostPod,
+            >,
+        ),
     }
 }
 impl ::prost::Name for Object {
@@ -4775,6 +4791,7 @@ pub enum Kind {
     CsiStorageCapacity = 51,
     CsiNode = 52,
     VolumeAttachment = 53,
+    LostPod = 54,
 }
 impl Kind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4839,6 +4856,7 @@ impl Kind {
             Self::CsiStorageCapacity => "CSI_STORAGE_CAPACITY",
             Self::CsiNode => "CSI_NODE",
             Self::VolumeAttachment => "VOLUME_ATTACHMENT",
+            Self::LostPod => "LOST_POD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4902,6 +4920,7 @@ impl Kind {
             "CSI_STORAGE_CAPACITY" => Some(Self::CsiStorageCapacity),
             "CSI_NODE" => Some(Self::CsiNode),
             "VOLUME_ATTACHMENT" => Some(Self::VolumeAttachment),
+            "LOST_POD" => Some(Self::LostPod),
             _ => None,
         }
     }

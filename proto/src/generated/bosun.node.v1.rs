@@ -1230,7 +1230,7 @@ pub struct ClaimedVolume {
     /// For the label of the volume's directory (docs/design/volume-swap.md).
     #[prost(uint64, tag = "23")]
     pub generation: u64,
-    /// Why no container may start with the volume now, for people. Then volume is absent.
+    /// Why no container may start with the volume now, for people. Then volume is absent, unless a newer generation is the reason.
     #[prost(string, tag = "24")]
     pub obstacle: ::prost::alloc::string::String,
     /// The claim is about to get another volume. For the label.
@@ -1965,6 +1965,9 @@ pub struct PodReport {
     /// The agent has stopped every process of the pod.
     #[prost(bool, tag = "5")]
     pub stopped: bool,
+    /// Not empty: the pod is ready to start in this boot of the node, and waits for its status.onNodeLoss.permittedBoot.
+    #[prost(string, tag = "6")]
+    pub asks_to_start_in: ::prost::alloc::string::String,
 }
 impl ::prost::Name for PodReport {
     const NAME: &'static str = "PodReport";

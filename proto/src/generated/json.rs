@@ -4597,6 +4597,8 @@ match field {
 "delaySeconds" => self.delay_seconds = ReadJson::read(value, unknown)?,
 "pauseLimitSeconds" => self.pause_limit_seconds = ReadJson::read(value, unknown)?,
 "watchdogSeconds" => self.watchdog_seconds = ReadJson::read(value, unknown)?,
+"atMostOnce" => self.at_most_once = ReadJson::read(value, unknown)?,
+"permittedBoot" => self.permitted_boot = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -4606,6 +4608,8 @@ crate::json::write_entry(map, "action", &self.action)?;
 crate::json::write_entry(map, "delaySeconds", &self.delay_seconds)?;
 crate::json::write_entry(map, "pauseLimitSeconds", &self.pause_limit_seconds)?;
 crate::json::write_entry(map, "watchdogSeconds", &self.watchdog_seconds)?;
+crate::json::write_entry(map, "atMostOnce", &self.at_most_once)?;
+crate::json::write_entry(map, "permittedBoot", &self.permitted_boot)?;
 Ok(())
 }
 }
@@ -6383,93 +6387,6 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions);
-impl crate::json::Message for crate::generated::k8s::io::api::records::v1::JobRecord {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"cronJob" => self.cron_job = ReadJson::read(value, unknown)?,
-"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
-"startTime" => self.start_time = ReadJson::read(value, unknown)?,
-"endTime" => self.end_time = ReadJson::read(value, unknown)?,
-"result" => self.result = ReadJson::read(value, unknown)?,
-"reason" => self.reason = ReadJson::read(value, unknown)?,
-"message" => self.message = ReadJson::read(value, unknown)?,
-"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
-"failed" => self.failed = ReadJson::read(value, unknown)?,
-"pod" => self.pod = ReadJson::read(value, unknown)?,
-"node" => self.node = ReadJson::read(value, unknown)?,
-"exitCode" => self.exit_code = ReadJson::read(value, unknown)?,
-"cause" => self.cause = ReadJson::read(value, unknown)?,
-"attempts" => self.attempts = ReadJson::read(value, unknown)?,
-"usage" => self.usage = ReadJson::read(value, unknown)?,
-"unmeasuredPods" => self.unmeasured_pods = ReadJson::read(value, unknown)?,
-"waitSeconds" => self.wait_seconds = ReadJson::read(value, unknown)?,
-"parameters" => self.parameters = ReadJson::read(value, unknown)?,
-"dueTimes" => self.due_times = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "cronJob", &self.cron_job)?;
-crate::json::write_entry(map, "dueTime", &self.due_time)?;
-crate::json::write_entry(map, "startTime", &self.start_time)?;
-crate::json::write_entry(map, "endTime", &self.end_time)?;
-crate::json::write_entry(map, "result", &self.result)?;
-crate::json::write_entry(map, "reason", &self.reason)?;
-crate::json::write_entry(map, "message", &self.message)?;
-crate::json::write_entry(map, "succeeded", &self.succeeded)?;
-crate::json::write_entry(map, "failed", &self.failed)?;
-crate::json::write_entry(map, "pod", &self.pod)?;
-crate::json::write_entry(map, "node", &self.node)?;
-crate::json::write_entry(map, "exitCode", &self.exit_code)?;
-crate::json::write_entry(map, "cause", &self.cause)?;
-crate::json::write_entry(map, "attempts", &self.attempts)?;
-crate::json::write_entry(map, "usage", &self.usage)?;
-crate::json::write_entry(map, "unmeasuredPods", &self.unmeasured_pods)?;
-crate::json::write_entry(map, "waitSeconds", &self.wait_seconds)?;
-crate::json::write_entry(map, "parameters", &self.parameters)?;
-crate::json::write_entry(map, "dueTimes", &self.due_times)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::JobRecord);
-impl crate::times::Times for crate::generated::k8s::io::api::records::v1::JobRecord {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-crate::times::drop_zero_time(&mut self.start_time);
-crate::times::drop_zero_time(&mut self.end_time);
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-|| crate::times::is_finer(self.start_time)
-|| crate::times::is_finer(self.end_time)
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-crate::times::cut(&mut self.start_time);
-crate::times::cut(&mut self.end_time);
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::records::v1::DueTimes {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"last" => self.last = ReadJson::read(value, unknown)?,
-"count" => self.count = ReadJson::read(value, unknown)?,
-"estimated" => self.estimated = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "last", &self.last)?;
-crate::json::write_entry(map, "count", &self.count)?;
-crate::json::write_entry(map, "estimated", &self.estimated)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::DueTimes);
 impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -6706,6 +6623,7 @@ match field {
 "lastScheduleTime" => self.last_schedule_time = ReadJson::read(value, unknown)?,
 "lastSuccessfulTime" => self.last_successful_time = ReadJson::read(value, unknown)?,
 "nextScheduleTime" => self.next_schedule_time = ReadJson::read(value, unknown)?,
+"failedRuns" => self.failed_runs = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -6715,6 +6633,7 @@ crate::json::write_entry(map, "active", &self.active)?;
 crate::json::write_entry(map, "lastScheduleTime", &self.last_schedule_time)?;
 crate::json::write_entry(map, "lastSuccessfulTime", &self.last_successful_time)?;
 crate::json::write_entry(map, "nextScheduleTime", &self.next_schedule_time)?;
+crate::json::write_entry(map, "failedRuns", &self.failed_runs)?;
 Ok(())
 }
 }
@@ -6724,16 +6643,60 @@ fn drop_zero_times(&mut self) {
 crate::times::drop_zero_time(&mut self.last_schedule_time);
 crate::times::drop_zero_time(&mut self.last_successful_time);
 crate::times::drop_zero_time(&mut self.next_schedule_time);
+self.failed_runs.drop_zero_times();
 }
 fn has_finer_times(&self) -> bool {
 false || crate::times::is_finer(self.last_schedule_time)
 || crate::times::is_finer(self.last_successful_time)
 || crate::times::is_finer(self.next_schedule_time)
+|| self.failed_runs.has_finer_times()
 }
 fn cut_times(&mut self) {
 crate::times::cut(&mut self.last_schedule_time);
 crate::times::cut(&mut self.last_successful_time);
 crate::times::cut(&mut self.next_schedule_time);
+self.failed_runs.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::FailedRun {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"job" => self.job = ReadJson::read(value, unknown)?,
+"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
+"creationTime" => self.creation_time = ReadJson::read(value, unknown)?,
+"endTime" => self.end_time = ReadJson::read(value, unknown)?,
+"parameters" => self.parameters = ReadJson::read(value, unknown)?,
+"cleared" => self.cleared = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "job", &self.job)?;
+crate::json::write_entry(map, "dueTime", &self.due_time)?;
+crate::json::write_entry(map, "creationTime", &self.creation_time)?;
+crate::json::write_entry(map, "endTime", &self.end_time)?;
+crate::json::write_entry(map, "parameters", &self.parameters)?;
+crate::json::write_entry(map, "cleared", &self.cleared)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::FailedRun);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::FailedRun {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.due_time);
+crate::times::drop_zero_time(&mut self.creation_time);
+crate::times::drop_zero_time(&mut self.end_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.due_time)
+|| crate::times::is_finer(self.creation_time)
+|| crate::times::is_finer(self.end_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.due_time);
+crate::times::cut(&mut self.creation_time);
+crate::times::cut(&mut self.end_time);
 }
 }
 impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::Job {
@@ -6928,6 +6891,7 @@ match field {
 "failedIndexes" => self.failed_indexes = ReadJson::read(value, unknown)?,
 "terminating" => self.terminating = ReadJson::read(value, unknown)?,
 "nodeLosses" => self.node_losses = ReadJson::read(value, unknown)?,
+"lostWork" => self.lost_work = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -6945,6 +6909,7 @@ crate::json::write_entry(map, "ready", &self.ready)?;
 crate::json::write_entry(map, "failedIndexes", &self.failed_indexes)?;
 crate::json::write_entry(map, "terminating", &self.terminating)?;
 crate::json::write_entry(map, "nodeLosses", &self.node_losses)?;
+crate::json::write_entry(map, "lostWork", &self.lost_work)?;
 Ok(())
 }
 }
@@ -6969,6 +6934,32 @@ crate::times::cut(&mut self.completion_time);
 self.node_losses.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::LostWork {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"result" => self.result = ReadJson::read(value, unknown)?,
+"unknown" => self.unknown = ReadJson::read(value, unknown)?,
+"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
+"succeededIndexes" => self.succeeded_indexes = ReadJson::read(value, unknown)?,
+"twice" => self.twice = ReadJson::read(value, unknown)?,
+"repeated" => self.repeated = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "result", &self.result)?;
+crate::json::write_entry(map, "unknown", &self.unknown)?;
+crate::json::write_entry(map, "succeeded", &self.succeeded)?;
+crate::json::write_entry(map, "succeededIndexes", &self.succeeded_indexes)?;
+crate::json::write_entry(map, "twice", &self.twice)?;
+crate::json::write_entry(map, "repeated", &self.repeated)?;
+crate::json::write_entry(map, "message", &self.message)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::LostWork);
 impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -7140,6 +7131,197 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods);
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::JobRecord {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"cronJob" => self.cron_job = ReadJson::read(value, unknown)?,
+"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
+"startTime" => self.start_time = ReadJson::read(value, unknown)?,
+"endTime" => self.end_time = ReadJson::read(value, unknown)?,
+"result" => self.result = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
+"failed" => self.failed = ReadJson::read(value, unknown)?,
+"pod" => self.pod = ReadJson::read(value, unknown)?,
+"node" => self.node = ReadJson::read(value, unknown)?,
+"exitCode" => self.exit_code = ReadJson::read(value, unknown)?,
+"cause" => self.cause = ReadJson::read(value, unknown)?,
+"attempts" => self.attempts = ReadJson::read(value, unknown)?,
+"usage" => self.usage = ReadJson::read(value, unknown)?,
+"unmeasuredPods" => self.unmeasured_pods = ReadJson::read(value, unknown)?,
+"waitSeconds" => self.wait_seconds = ReadJson::read(value, unknown)?,
+"parameters" => self.parameters = ReadJson::read(value, unknown)?,
+"dueTimes" => self.due_times = ReadJson::read(value, unknown)?,
+"lostWork" => self.lost_work = ReadJson::read(value, unknown)?,
+"jobResult" => self.job_result = ReadJson::read(value, unknown)?,
+"completions" => self.completions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "cronJob", &self.cron_job)?;
+crate::json::write_entry(map, "dueTime", &self.due_time)?;
+crate::json::write_entry(map, "startTime", &self.start_time)?;
+crate::json::write_entry(map, "endTime", &self.end_time)?;
+crate::json::write_entry(map, "result", &self.result)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "succeeded", &self.succeeded)?;
+crate::json::write_entry(map, "failed", &self.failed)?;
+crate::json::write_entry(map, "pod", &self.pod)?;
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "exitCode", &self.exit_code)?;
+crate::json::write_entry(map, "cause", &self.cause)?;
+crate::json::write_entry(map, "attempts", &self.attempts)?;
+crate::json::write_entry(map, "usage", &self.usage)?;
+crate::json::write_entry(map, "unmeasuredPods", &self.unmeasured_pods)?;
+crate::json::write_entry(map, "waitSeconds", &self.wait_seconds)?;
+crate::json::write_entry(map, "parameters", &self.parameters)?;
+crate::json::write_entry(map, "dueTimes", &self.due_times)?;
+crate::json::write_entry(map, "lostWork", &self.lost_work)?;
+crate::json::write_entry(map, "jobResult", &self.job_result)?;
+crate::json::write_entry(map, "completions", &self.completions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::JobRecord);
+impl crate::times::Times for crate::generated::k8s::io::api::records::v1::JobRecord {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+crate::times::drop_zero_time(&mut self.start_time);
+crate::times::drop_zero_time(&mut self.end_time);
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| crate::times::is_finer(self.start_time)
+|| crate::times::is_finer(self.end_time)
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+crate::times::cut(&mut self.start_time);
+crate::times::cut(&mut self.end_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::LostPod {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"job" => self.job = ReadJson::read(value, unknown)?,
+"jobUid" => self.job_uid = ReadJson::read(value, unknown)?,
+"cronJob" => self.cron_job = ReadJson::read(value, unknown)?,
+"dueTime" => self.due_time = ReadJson::read(value, unknown)?,
+"pod" => self.pod = ReadJson::read(value, unknown)?,
+"podUid" => self.pod_uid = ReadJson::read(value, unknown)?,
+"index" => self.index = ReadJson::read(value, unknown)?,
+"node" => self.node = ReadJson::read(value, unknown)?,
+"boot" => self.boot = ReadJson::read(value, unknown)?,
+"containers" => self.containers = ReadJson::read(value, unknown)?,
+"initContainers" => self.init_containers = ReadJson::read(value, unknown)?,
+"atMostOnce" => self.at_most_once = ReadJson::read(value, unknown)?,
+"replaced" => self.replaced = ReadJson::read(value, unknown)?,
+"end" => self.end = ReadJson::read(value, unknown)?,
+"answerTime" => self.answer_time = ReadJson::read(value, unknown)?,
+"exitCode" => self.exit_code = ReadJson::read(value, unknown)?,
+"stepResult" => self.step_result = ReadJson::read(value, unknown)?,
+"counted" => self.counted = ReadJson::read(value, unknown)?,
+"resolved" => self.resolved = ReadJson::read(value, unknown)?,
+"repeated" => self.repeated = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "job", &self.job)?;
+crate::json::write_entry(map, "jobUid", &self.job_uid)?;
+crate::json::write_entry(map, "cronJob", &self.cron_job)?;
+crate::json::write_entry(map, "dueTime", &self.due_time)?;
+crate::json::write_entry(map, "pod", &self.pod)?;
+crate::json::write_entry(map, "podUid", &self.pod_uid)?;
+crate::json::write_entry(map, "index", &self.index)?;
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "boot", &self.boot)?;
+crate::json::write_entry(map, "containers", &self.containers)?;
+crate::json::write_entry(map, "initContainers", &self.init_containers)?;
+crate::json::write_entry(map, "atMostOnce", &self.at_most_once)?;
+crate::json::write_entry(map, "replaced", &self.replaced)?;
+crate::json::write_entry(map, "end", &self.end)?;
+crate::json::write_entry(map, "answerTime", &self.answer_time)?;
+crate::json::write_entry(map, "exitCode", &self.exit_code)?;
+crate::json::write_entry(map, "stepResult", &self.step_result)?;
+crate::json::write_entry(map, "counted", &self.counted)?;
+crate::json::write_entry(map, "resolved", &self.resolved)?;
+crate::json::write_entry(map, "repeated", &self.repeated)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::LostPod);
+impl crate::times::Times for crate::generated::k8s::io::api::records::v1::LostPod {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+crate::times::drop_zero_time(&mut self.answer_time);
+self.step_result.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| crate::times::is_finer(self.answer_time)
+|| self.step_result.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+crate::times::cut(&mut self.answer_time);
+self.step_result.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::LostPodList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::LostPodList);
+impl crate::times::Times for crate::generated::k8s::io::api::records::v1::LostPodList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::records::v1::DueTimes {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"last" => self.last = ReadJson::read(value, unknown)?,
+"count" => self.count = ReadJson::read(value, unknown)?,
+"estimated" => self.estimated = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "last", &self.last)?;
+crate::json::write_entry(map, "count", &self.count)?;
+crate::json::write_entry(map, "estimated", &self.estimated)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::records::v1::DueTimes);
 impl crate::json::Message for crate::generated::k8s::io::api::access::v1::User {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

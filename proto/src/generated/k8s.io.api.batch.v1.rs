@@ -102,6 +102,9 @@ pub struct CronJobStatus {
     pub next_schedule_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+    /// The runs whose failure no later run has cleared, and those whose Jobs still exist. Bosun's own.
+    #[prost(message, repeated, tag = "1001")]
+    pub failed_runs: ::prost::alloc::vec::Vec<FailedRun>,
 }
 impl ::prost::Name for CronJobStatus {
     const NAME: &'static str = "CronJobStatus";
@@ -111,6 +114,44 @@ impl ::prost::Name for CronJobStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.batch.v1.CronJobStatus".into()
+    }
+}
+/// A run of a CronJob that has failed. Bosun's own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailedRun {
+    /// The name of its Job.
+    #[prost(string, tag = "1")]
+    pub job: ::prost::alloc::string::String,
+    /// The time that it was for.
+    #[prost(message, optional, tag = "2")]
+    pub due_time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// When its Job was created.
+    #[prost(message, optional, tag = "3")]
+    pub creation_time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// When it failed.
+    #[prost(message, optional, tag = "4")]
+    pub end_time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// A digest of its parameters.
+    #[prost(string, tag = "5")]
+    pub parameters: ::prost::alloc::string::String,
+    /// A later run has done the same work, or has failed at it.
+    #[prost(bool, tag = "6")]
+    pub cleared: bool,
+}
+impl ::prost::Name for FailedRun {
+    const NAME: &'static str = "FailedRun";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.FailedRun".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.FailedRun".into()
     }
 }
 /// Runs pods until enough of them have succeeded.
@@ -333,6 +374,9 @@ pub struct JobStatus {
     /// number that Kubernetes will not need.
     #[prost(message, repeated, tag = "1000")]
     pub node_losses: ::prost::alloc::vec::Vec<JobNodeLoss>,
+    /// What is known of its lost pods, once it has succeeded or failed. Bosun's own.
+    #[prost(message, optional, tag = "1001")]
+    pub lost_work: ::core::option::Option<LostWork>,
 }
 impl ::prost::Name for JobStatus {
     const NAME: &'static str = "JobStatus";
@@ -342,6 +386,41 @@ impl ::prost::Name for JobStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.batch.v1.JobStatus".into()
+    }
+}
+/// What the LostPods of a Job add to its counters and conditions. Bosun's own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostWork {
+    /// The result of the work, if the conditions do not tell it: Unknown, Complete, or Failed if a person has said so.
+    #[prost(string, tag = "1")]
+    pub result: ::prost::alloc::string::String,
+    /// How many pods may have succeeded, although nobody has seen it.
+    #[prost(int32, tag = "2")]
+    pub unknown: i32,
+    /// How many of the missing successes are known, although the Job has not counted them.
+    #[prost(int32, tag = "3")]
+    pub succeeded: i32,
+    /// Their indexes, as in 1,3-5.
+    #[prost(string, tag = "4")]
+    pub succeeded_indexes: ::prost::alloc::string::String,
+    /// How many pods had succeeded, although their work was started again.
+    #[prost(int32, tag = "5")]
+    pub twice: i32,
+    /// A person has asked to repeat the run, although its result is unknown.
+    #[prost(bool, tag = "6")]
+    pub repeated: bool,
+    /// All that in a sentence.
+    #[prost(string, tag = "7")]
+    pub message: ::prost::alloc::string::String,
+}
+impl ::prost::Name for LostWork {
+    const NAME: &'static str = "LostWork";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.LostWork".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.LostWork".into()
     }
 }
 /// The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.

@@ -3957,6 +3957,12 @@ pub struct NodeLossPolicy {
     /// How long after it is stopped its node has released its volumes, or is reset by a watchdog. It is replaced that much later.
     #[prost(int32, tag = "4")]
     pub watchdog_seconds: i32,
+    /// It starts only after the servers have permitted that, and never again.
+    #[prost(bool, tag = "5")]
+    pub at_most_once: bool,
+    /// The boot of its node for which the servers have permitted its start.
+    #[prost(string, tag = "6")]
+    pub permitted_boot: ::prost::alloc::string::String,
 }
 impl ::prost::Name for NodeLossPolicy {
     const NAME: &'static str = "NodeLossPolicy";

@@ -2,8 +2,8 @@
 /// A Job that has ended. Servers keep the record when the Job is deleted. On request, a record may instead stand for due times.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobRecord {
-    /// Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended. A step of
-    /// a pipeline also has the label bosun.dev/pipeline-run and the annotation bosun.dev/pipeline-steps.
+    /// Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended, or was
+    /// corrected. A step of a pipeline also has the label bosun.dev/pipeline-run and the annotation bosun.dev/pipeline-steps.
     #[prost(message, optional, tag = "1")]
     pub metadata: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -24,7 +24,7 @@ pub struct JobRecord {
     pub end_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
-    /// Complete, Failed, or Deleted if the Job was deleted while it ran. A step of a pipeline may also be Skipped.
+    /// Complete, Failed, Unknown, or Deleted if the Job was deleted while it ran. A step of a pipeline may also be Skipped.
     #[prost(string, tag = "6")]
     pub result: ::prost::alloc::string::String,
     /// Why it failed, in one word.
@@ -70,9 +70,18 @@ pub struct JobRecord {
         ::prost::alloc::string::String,
     >,
     /// Set if the record stands for due times without a Job. It then has no name, and dueTime is the first of them. Its result is Skipped,
-    /// Missed, Suspended or Waiting, and reason and message say why.
+    /// Missed, Suspended, Waiting or, if their records are gone, Forgotten. Reason and message say why.
     #[prost(message, optional, tag = "20")]
     pub due_times: ::core::option::Option<DueTimes>,
+    /// What is known of its lost pods. Absent if it has none.
+    #[prost(message, optional, tag = "21")]
+    pub lost_work: ::core::option::Option<super::super::batch::v1::LostWork>,
+    /// With lostWork: the result by the Job's own conditions.
+    #[prost(string, tag = "22")]
+    pub job_result: ::prost::alloc::string::String,
+    /// How many of its pods had to succeed.
+    #[prost(int32, optional, tag = "23")]
+    pub completions: ::core::option::Option<i32>,
 }
 impl ::prost::Name for JobRecord {
     const NAME: &'static str = "JobRecord";
@@ -82,6 +91,106 @@ impl ::prost::Name for JobRecord {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.records.v1.JobRecord".into()
+    }
+}
+/// A pod of a Job whose end the Job has not seen. It outlives the Job, so that its node can still correct the Job's record. Clients may
+/// only set resolved and repeated.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LostPod {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// The name of the Job.
+    #[prost(string, tag = "2")]
+    pub job: ::prost::alloc::string::String,
+    /// The uid of the Job.
+    #[prost(string, tag = "3")]
+    pub job_uid: ::prost::alloc::string::String,
+    /// The CronJob that controls the Job; empty if none does.
+    #[prost(string, tag = "4")]
+    pub cron_job: ::prost::alloc::string::String,
+    /// The time that the CronJob's run is for.
+    #[prost(string, tag = "5")]
+    pub due_time: ::prost::alloc::string::String,
+    /// The name of the pod.
+    #[prost(string, tag = "6")]
+    pub pod: ::prost::alloc::string::String,
+    /// The uid of the pod.
+    #[prost(string, tag = "7")]
+    pub pod_uid: ::prost::alloc::string::String,
+    /// Its completion index.
+    #[prost(int32, optional, tag = "8")]
+    pub index: ::core::option::Option<i32>,
+    /// Its node.
+    #[prost(string, tag = "9")]
+    pub node: ::prost::alloc::string::String,
+    /// The boot of the node in which the pod may have started.
+    #[prost(string, tag = "10")]
+    pub boot: ::prost::alloc::string::String,
+    /// The names of its containers.
+    #[prost(string, repeated, tag = "11")]
+    pub containers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The names of its init containers.
+    #[prost(string, repeated, tag = "12")]
+    pub init_containers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The Job has no retries.
+    #[prost(bool, tag = "13")]
+    pub at_most_once: bool,
+    /// The Job was to start another pod in its place.
+    #[prost(bool, tag = "14")]
+    pub replaced: bool,
+    /// What its node says: Succeeded, Failed, NotStarted, or Unknown if the node cannot tell. Empty until the node has answered.
+    #[prost(string, tag = "15")]
+    pub end: ::prost::alloc::string::String,
+    /// When the node has answered.
+    #[prost(message, optional, tag = "16")]
+    pub answer_time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// Its exit code, if its node knows it.
+    #[prost(int32, optional, tag = "17")]
+    pub exit_code: ::core::option::Option<i32>,
+    /// What it passes on to later steps of a pipeline.
+    #[prost(message, optional, tag = "18")]
+    pub step_result: ::core::option::Option<super::super::batch::v1::JobCondition>,
+    /// Whether its success is in the Job's status.succeeded. Absent until that is decided.
+    #[prost(bool, optional, tag = "19")]
+    pub counted: ::core::option::Option<bool>,
+    /// What a person has found out about the run: Complete or Failed.
+    #[prost(string, tag = "20")]
+    pub resolved: ::prost::alloc::string::String,
+    /// Its work was started again.
+    #[prost(bool, tag = "21")]
+    pub repeated: bool,
+}
+impl ::prost::Name for LostPod {
+    const NAME: &'static str = "LostPod";
+    const PACKAGE: &'static str = "k8s.io.api.records.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.records.v1.LostPod".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.records.v1.LostPod".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LostPodList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<LostPod>,
+}
+impl ::prost::Name for LostPodList {
+    const NAME: &'static str = "LostPodList";
+    const PACKAGE: &'static str = "k8s.io.api.records.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.records.v1.LostPodList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.records.v1.LostPodList".into()
     }
 }
 /// Consecutive due times of a CronJob that have the same answer.

@@ -1454,8 +1454,10 @@ Field { name: "startMillis", description: "When the first container started, in 
 impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::RunUsage { fn schema() -> &'static Message { &M192 } }
 static M193: Message = Message { name: "io.k8s.api.core.v1.NodeLossPolicy", description: "What happens to a pod when its node is cut off from the servers. Bosun's own.", atomic: false, fields: &[
 Field { name: "action", description: "wait, pause, stop or keep.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "atMostOnce", description: "It starts only after the servers have permitted that, and never again.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "delaySeconds", description: "How much later than other pods it is paused or stopped, and replaced.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "pauseLimitSeconds", description: "How long it may stay paused before it is killed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "permittedBoot", description: "The boot of its node for which the servers have permitted its start.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "watchdogSeconds", description: "How long after it is stopped its node has released its volumes, or is reset by a watchdog. It is replaced that much later.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeLossPolicy { fn schema() -> &'static Message { &M193 } }
@@ -2032,84 +2034,55 @@ Field { name: "hostProcess", description: "", shape: Shape::One, value: Value::F
 Field { name: "runAsUserName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions { fn schema() -> &'static Message { &M268 } }
-static M269: Message = Message { name: "io.k8s.api.records.v1.JobRecord", description: "A Job that has ended. Servers keep the record when the Job is deleted. On request, a record may instead stand for due times.", atomic: false, fields: &[
-Field { name: "attempts", description: "How often its work was started: once for each pod that has ended, and for each restart of a container.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "cause", description: "What has made it fail, in one word: OOMKilled, Evicted, Error, the reason why a node refused the pod, or else its reason.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "cronJob", description: "The CronJob that controls the Job; empty if none does.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "dueTime", description: "When the Job was due, in the time zone of its CronJob; empty if no schedule has started it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "dueTimes", description: "Set if the record stands for due times without a Job. It then has no name, and dueTime is the first of them. Its result is Skipped, Missed, Suspended or Waiting, and reason and message say why.", shape: Shape::One, value: Value::Message(&M270), is_required: false, merging: &PLAIN },
-Field { name: "endTime", description: "When it ended.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "exitCode", description: "The exit code of this pod: the first that is not 0, if one of its containers has failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "failed", description: "How many of its pods have failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "message", description: "Why it failed, in a sentence that begins with the cause.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "metadata", description: "Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended. A step of a pipeline also has the label bosun.dev/pipeline-run and the annotation bosun.dev/pipeline-steps.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "node", description: "The node of this pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "parameters", description: "The variables that a trigger has set for this run.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "pod", description: "The pod that tells most about the end: the last one that failed or, if the Job is complete, that succeeded.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "Why it failed, in one word.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "result", description: "Complete, Failed, or Deleted if the Job was deleted while it ran. A step of a pipeline may also be Skipped.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "startTime", description: "When it started.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "succeeded", description: "How many of its pods have succeeded.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "unmeasuredPods", description: "How many pods are not in the usage, for example because they were lost with their nodes.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "usage", description: "What its pods have used. Absent if none was measured.", shape: Shape::One, value: Value::Message(&M192), is_required: false, merging: &PLAIN },
-Field { name: "waitSeconds", description: "The time from its due time, or its creation if a person started it, until its first container started.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::JobRecord { fn schema() -> &'static Message { &M269 } }
-static M270: Message = Message { name: "io.k8s.api.records.v1.DueTimes", description: "Consecutive due times of a CronJob that have the same answer.", atomic: false, fields: &[
-Field { name: "count", description: "How many they are.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "estimated", description: "They are too many to count, so the count is an estimate.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "last", description: "The last of them, in the time zone of the CronJob.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::DueTimes { fn schema() -> &'static Message { &M270 } }
-static M271: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.TopologyConstraint", description: "", atomic: false, fields: &[
+static M269: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.TopologyConstraint", description: "", atomic: false, fields: &[
 Field { name: "key", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint { fn schema() -> &'static Message { &M271 } }
-static M272: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint { fn schema() -> &'static Message { &M269 } }
+static M270: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode { fn schema() -> &'static Message { &M272 } }
-static M273: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode { fn schema() -> &'static Message { &M270 } }
+static M271: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy { fn schema() -> &'static Message { &M273 } }
-static M274: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", description: "", atomic: false, fields: &[
-Field { name: "all", description: "", shape: Shape::One, value: Value::Message(&M272), is_required: false, merging: &PLAIN },
-Field { name: "single", description: "", shape: Shape::One, value: Value::Message(&M279), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy { fn schema() -> &'static Message { &M271 } }
+static M272: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", description: "", atomic: false, fields: &[
+Field { name: "all", description: "", shape: Shape::One, value: Value::Message(&M270), is_required: false, merging: &PLAIN },
+Field { name: "single", description: "", shape: Shape::One, value: Value::Message(&M277), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode { fn schema() -> &'static Message { &M274 } }
-static M275: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode { fn schema() -> &'static Message { &M272 } }
+static M273: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy", description: "", atomic: false, fields: &[
 Field { name: "minCount", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy { fn schema() -> &'static Message { &M275 } }
-static M276: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy { fn schema() -> &'static Message { &M273 } }
+static M274: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceClaimTemplateName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim { fn schema() -> &'static Message { &M276 } }
-static M277: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints", description: "", atomic: false, fields: &[
-Field { name: "topology", description: "", shape: Shape::List, value: Value::Message(&M271), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim { fn schema() -> &'static Message { &M274 } }
+static M275: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints", description: "", atomic: false, fields: &[
+Field { name: "topology", description: "", shape: Shape::List, value: Value::Message(&M269), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints { fn schema() -> &'static Message { &M277 } }
-static M278: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy", description: "", atomic: false, fields: &[
-Field { name: "basic", description: "", shape: Shape::One, value: Value::Message(&M273), is_required: false, merging: &PLAIN },
-Field { name: "gang", description: "", shape: Shape::One, value: Value::Message(&M275), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints { fn schema() -> &'static Message { &M275 } }
+static M276: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy", description: "", atomic: false, fields: &[
+Field { name: "basic", description: "", shape: Shape::One, value: Value::Message(&M271), is_required: false, merging: &PLAIN },
+Field { name: "gang", description: "", shape: Shape::One, value: Value::Message(&M273), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy { fn schema() -> &'static Message { &M278 } }
-static M279: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy { fn schema() -> &'static Message { &M276 } }
+static M277: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode { fn schema() -> &'static Message { &M279 } }
-static M280: Message = Message { name: "io.k8s.api.batch.v1.CronJob", description: "Makes a Job at each time of a schedule.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode { fn schema() -> &'static Message { &M277 } }
+static M278: Message = Message { name: "io.k8s.api.batch.v1.CronJob", description: "Makes a Job at each time of a schedule.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "When, and which Job.", shape: Shape::One, value: Value::Message(&M282), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Which Jobs it runs now, and when it last did.", shape: Shape::One, value: Value::Message(&M283), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "When, and which Job.", shape: Shape::One, value: Value::Message(&M280), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Which Jobs it runs now, and when it last did.", shape: Shape::One, value: Value::Message(&M281), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJob { fn schema() -> &'static Message { &M280 } }
-static M281: Message = Message { name: "io.k8s.api.batch.v1.CronJobList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M280), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJob { fn schema() -> &'static Message { &M278 } }
+static M279: Message = Message { name: "io.k8s.api.batch.v1.CronJobList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M278), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobList { fn schema() -> &'static Message { &M281 } }
-static M282: Message = Message { name: "io.k8s.api.batch.v1.CronJobSpec", description: "When a CronJob makes Jobs, and which.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobList { fn schema() -> &'static Message { &M279 } }
+static M280: Message = Message { name: "io.k8s.api.batch.v1.CronJobSpec", description: "When a CronJob makes Jobs, and which.", atomic: false, fields: &[
 Field { name: "concurrencyPolicy", description: "What to do when the last run has not ended: Allow both, Forbid the new one, or Replace the old one.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "failedJobsHistoryLimit", description: "How many failed Jobs are kept; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "jobTemplate", description: "The Jobs to make.", shape: Shape::One, value: Value::Message(&M291), is_required: true, merging: &PLAIN },
@@ -2119,21 +2092,31 @@ Field { name: "successfulJobsHistoryLimit", description: "How many completed Job
 Field { name: "suspend", description: "Starts nothing new while it is true.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "timeZone", description: "The time zone of the schedule, such as Europe/Berlin; UTC when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobSpec { fn schema() -> &'static Message { &M282 } }
-static M283: Message = Message { name: "io.k8s.api.batch.v1.CronJobStatus", description: "What a CronJob does at present.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobSpec { fn schema() -> &'static Message { &M280 } }
+static M281: Message = Message { name: "io.k8s.api.batch.v1.CronJobStatus", description: "What a CronJob does at present.", atomic: false, fields: &[
 Field { name: "active", description: "The Jobs that have not ended.", shape: Shape::List, value: Value::Message(&M157), is_required: false, merging: &PLAIN },
+Field { name: "failedRuns", description: "The runs whose failure no later run has cleared, and those whose Jobs still exist. Bosun's own.", shape: Shape::List, value: Value::Message(&M282), is_required: false, merging: &PLAIN },
 Field { name: "lastScheduleTime", description: "Which time of the schedule was last acted on.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastSuccessfulTime", description: "When a Job last completed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "nextScheduleTime", description: "When a run starts next, whatever may then prevent it; absent while suspended. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobStatus { fn schema() -> &'static Message { &M283 } }
-static M284: Message = Message { name: "io.k8s.api.batch.v1.Job", description: "Runs pods until enough of them have succeeded.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What is to be run, and how often.", shape: Shape::One, value: Value::Message(&M288), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How far it is.", shape: Shape::One, value: Value::Message(&M289), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobStatus { fn schema() -> &'static Message { &M281 } }
+static M282: Message = Message { name: "io.k8s.api.batch.v1.FailedRun", description: "A run of a CronJob that has failed. Bosun's own.", atomic: false, fields: &[
+Field { name: "cleared", description: "A later run has done the same work, or has failed at it.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "creationTime", description: "When its Job was created.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "dueTime", description: "The time that it was for.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "endTime", description: "When it failed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "job", description: "The name of its Job.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "parameters", description: "A digest of its parameters.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::Job { fn schema() -> &'static Message { &M284 } }
-static M285: Message = Message { name: "io.k8s.api.batch.v1.JobCondition", description: "One thing that is true of a Job or not.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::FailedRun { fn schema() -> &'static Message { &M282 } }
+static M283: Message = Message { name: "io.k8s.api.batch.v1.Job", description: "Runs pods until enough of them have succeeded.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What is to be run, and how often.", shape: Shape::One, value: Value::Message(&M287), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How far it is.", shape: Shape::One, value: Value::Message(&M288), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::Job { fn schema() -> &'static Message { &M283 } }
+static M284: Message = Message { name: "io.k8s.api.batch.v1.JobCondition", description: "One thing that is true of a Job or not.", atomic: false, fields: &[
 Field { name: "lastProbeTime", description: "When it was last looked at.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "When the status last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2141,20 +2124,20 @@ Field { name: "reason", description: "Why, in one word for programs.", shape: Sh
 Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "Complete, Failed, Suspended, SuccessCriteriaMet or FailureTarget.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobCondition { fn schema() -> &'static Message { &M285 } }
-static M286: Message = Message { name: "io.k8s.api.batch.v1.JobList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M284), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobCondition { fn schema() -> &'static Message { &M284 } }
+static M285: Message = Message { name: "io.k8s.api.batch.v1.JobList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M283), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobList { fn schema() -> &'static Message { &M286 } }
-static M287: Message = Message { name: "io.k8s.api.batch.v1.JobSchedulingConfiguration", description: "", atomic: false, fields: &[
-Field { name: "disruptionMode", description: "", shape: Shape::One, value: Value::Message(&M274), is_required: false, merging: &PLAIN },
-Field { name: "resourceClaims", description: "", shape: Shape::List, value: Value::Message(&M276), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "schedulingConstraints", description: "", shape: Shape::One, value: Value::Message(&M277), is_required: false, merging: &PLAIN },
-Field { name: "schedulingPolicy", description: "", shape: Shape::One, value: Value::Message(&M278), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobList { fn schema() -> &'static Message { &M285 } }
+static M286: Message = Message { name: "io.k8s.api.batch.v1.JobSchedulingConfiguration", description: "", atomic: false, fields: &[
+Field { name: "disruptionMode", description: "", shape: Shape::One, value: Value::Message(&M272), is_required: false, merging: &PLAIN },
+Field { name: "resourceClaims", description: "", shape: Shape::List, value: Value::Message(&M274), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "schedulingConstraints", description: "", shape: Shape::One, value: Value::Message(&M275), is_required: false, merging: &PLAIN },
+Field { name: "schedulingPolicy", description: "", shape: Shape::One, value: Value::Message(&M276), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration { fn schema() -> &'static Message { &M287 } }
-static M288: Message = Message { name: "io.k8s.api.batch.v1.JobSpec", description: "What a Job runs, and when it counts as done or failed.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration { fn schema() -> &'static Message { &M286 } }
+static M287: Message = Message { name: "io.k8s.api.batch.v1.JobSpec", description: "What a Job runs, and when it counts as done or failed.", atomic: false, fields: &[
 Field { name: "activeDeadlineSeconds", description: "How many seconds after its start the Job fails and its pods are ended, if it has not finished by then.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "backoffLimit", description: "How many failures are made good by another try before the Job fails; 6 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "backoffLimitPerIndex", description: "How many failures each index may have before it is given up, while the others go on. Needs completionMode Indexed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2166,21 +2149,22 @@ Field { name: "maxFailedIndexes", description: "The Job fails as soon as more in
 Field { name: "parallelism", description: "How many pods may run at the same time; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "podFailurePolicy", description: "What the failure of a pod means, judged by exit codes and conditions. Without it, each one counts.", shape: Shape::One, value: Value::Message(&M292), is_required: false, merging: &PLAIN },
 Field { name: "podReplacementPolicy", description: "When a pod gets a successor: TerminatingOrFailed as soon as it begins to end, Failed once it has ended.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "scheduling", description: "How its pods are placed as a group.", shape: Shape::One, value: Value::Message(&M287), is_required: false, merging: &PLAIN },
+Field { name: "scheduling", description: "How its pods are placed as a group.", shape: Shape::One, value: Value::Message(&M286), is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods belong to the Job. Leave it out: the server makes one that fits.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "successPolicy", description: "When the Job has succeeded although not all indexes have. Needs completionMode Indexed.", shape: Shape::One, value: Value::Message(&M296), is_required: false, merging: &PLAIN },
 Field { name: "suspend", description: "Runs no pods while it is true. Those that run are ended.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "template", description: "The pods to run. Their restartPolicy must be Never or OnFailure.", shape: Shape::One, value: Value::Message(&M196), is_required: true, merging: &PLAIN },
 Field { name: "ttlSecondsAfterFinished", description: "How many seconds after its end the Job is deleted, with its pods. It stays when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSpec { fn schema() -> &'static Message { &M288 } }
-static M289: Message = Message { name: "io.k8s.api.batch.v1.JobStatus", description: "How far a Job is.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSpec { fn schema() -> &'static Message { &M287 } }
+static M288: Message = Message { name: "io.k8s.api.batch.v1.JobStatus", description: "How far a Job is.", atomic: false, fields: &[
 Field { name: "active", description: "How many pods are running or about to.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "completedIndexes", description: "Which indexes have succeeded, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "completionTime", description: "When it completed. A Job that fails has none.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether it is complete, failed or suspended, and why.", shape: Shape::List, value: Value::Message(&M285), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "Whether it is complete, failed or suspended, and why.", shape: Shape::List, value: Value::Message(&M284), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "failed", description: "How many pods have failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "failedIndexes", description: "Which indexes have failed for good, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "lostWork", description: "What is known of its lost pods, once it has succeeded or failed. Bosun's own.", shape: Shape::One, value: Value::Message(&M289), is_required: false, merging: &PLAIN },
 Field { name: "nodeLosses", description: "The failures of nodes that have ended pods of it, oldest first. These pods are not among the failed ones. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M290), is_required: false, merging: &PLAIN },
 Field { name: "ready", description: "How many pods are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When it started, or was last resumed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -2188,7 +2172,17 @@ Field { name: "succeeded", description: "How many pods have succeeded.", shape: 
 Field { name: "terminating", description: "How many pods are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "uncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", shape: Shape::One, value: Value::Message(&M298), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobStatus { fn schema() -> &'static Message { &M289 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobStatus { fn schema() -> &'static Message { &M288 } }
+static M289: Message = Message { name: "io.k8s.api.batch.v1.LostWork", description: "What the LostPods of a Job add to its counters and conditions. Bosun's own.", atomic: false, fields: &[
+Field { name: "message", description: "All that in a sentence.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "repeated", description: "A person has asked to repeat the run, although its result is unknown.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "result", description: "The result of the work, if the conditions do not tell it: Unknown, Complete, or Failed if a person has said so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "succeeded", description: "How many of the missing successes are known, although the Job has not counted them.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "succeededIndexes", description: "Their indexes, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "twice", description: "How many pods had succeeded, although their work was started again.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "unknown", description: "How many pods may have succeeded, although nobody has seen it.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::LostWork { fn schema() -> &'static Message { &M289 } }
 static M290: Message = Message { name: "io.k8s.api.batch.v1.JobNodeLoss", description: "The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.", atomic: false, fields: &[
 Field { name: "node", description: "The name of the node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "pods", description: "How many pods were lost.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2197,7 +2191,7 @@ Field { name: "time", description: "When the first of these pods was counted.", 
 impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobNodeLoss { fn schema() -> &'static Message { &M290 } }
 static M291: Message = Message { name: "io.k8s.api.batch.v1.JobTemplateSpec", description: "The Jobs that are made from it.", atomic: false, fields: &[
 Field { name: "metadata", description: "Labels and annotations for each Job.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What each Job runs.", shape: Shape::One, value: Value::Message(&M288), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What each Job runs.", shape: Shape::One, value: Value::Message(&M287), is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec { fn schema() -> &'static Message { &M291 } }
 static M292: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicy", description: "What the failure of a pod means for its Job.", atomic: false, fields: &[
@@ -2235,28 +2229,89 @@ Field { name: "failed", description: "The uids of those that failed.", shape: Sh
 Field { name: "succeeded", description: "The uids of those that succeeded.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods { fn schema() -> &'static Message { &M298 } }
-static M299: Message = Message { name: "io.k8s.api.access.v1.User", description: "A person who may use the cluster. Deleting it ends their access at once.", atomic: false, fields: &[
+static M299: Message = Message { name: "io.k8s.api.records.v1.JobRecord", description: "A Job that has ended. Servers keep the record when the Job is deleted. On request, a record may instead stand for due times.", atomic: false, fields: &[
+Field { name: "attempts", description: "How often its work was started: once for each pod that has ended, and for each restart of a container.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "cause", description: "What has made it fail, in one word: OOMKilled, Evicted, Error, the reason why a node refused the pod, or else its reason.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "completions", description: "How many of its pods had to succeed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "cronJob", description: "The CronJob that controls the Job; empty if none does.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "dueTime", description: "When the Job was due, in the time zone of its CronJob; empty if no schedule has started it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "dueTimes", description: "Set if the record stands for due times without a Job. It then has no name, and dueTime is the first of them. Its result is Skipped, Missed, Suspended, Waiting or, if their records are gone, Forgotten. Reason and message say why.", shape: Shape::One, value: Value::Message(&M302), is_required: false, merging: &PLAIN },
+Field { name: "endTime", description: "When it ended.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "exitCode", description: "The exit code of this pod: the first that is not 0, if one of its containers has failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "failed", description: "How many of its pods have failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "jobResult", description: "With lostWork: the result by the Job's own conditions.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "lostWork", description: "What is known of its lost pods. Absent if it has none.", shape: Shape::One, value: Value::Message(&M289), is_required: false, merging: &PLAIN },
+Field { name: "message", description: "Why it failed, in a sentence that begins with the cause.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "metadata", description: "Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended, or was corrected. A step of a pipeline also has the label bosun.dev/pipeline-run and the annotation bosun.dev/pipeline-steps.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "node", description: "The node of this pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "parameters", description: "The variables that a trigger has set for this run.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "pod", description: "The pod that tells most about the end: the last one that failed or, if the Job is complete, that succeeded.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "Why it failed, in one word.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "result", description: "Complete, Failed, Unknown, or Deleted if the Job was deleted while it ran. A step of a pipeline may also be Skipped.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "startTime", description: "When it started.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "succeeded", description: "How many of its pods have succeeded.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "unmeasuredPods", description: "How many pods are not in the usage, for example because they were lost with their nodes.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "usage", description: "What its pods have used. Absent if none was measured.", shape: Shape::One, value: Value::Message(&M192), is_required: false, merging: &PLAIN },
+Field { name: "waitSeconds", description: "The time from its due time, or its creation if a person started it, until its first container started.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::JobRecord { fn schema() -> &'static Message { &M299 } }
+static M300: Message = Message { name: "io.k8s.api.records.v1.LostPod", description: "A pod of a Job whose end the Job has not seen. It outlives the Job, so that its node can still correct the Job's record. Clients may only set resolved and repeated.", atomic: false, fields: &[
+Field { name: "answerTime", description: "When the node has answered.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "atMostOnce", description: "The Job has no retries.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "boot", description: "The boot of the node in which the pod may have started.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "containers", description: "The names of its containers.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "counted", description: "Whether its success is in the Job's status.succeeded. Absent until that is decided.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "cronJob", description: "The CronJob that controls the Job; empty if none does.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "dueTime", description: "The time that the CronJob's run is for.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "end", description: "What its node says: Succeeded, Failed, NotStarted, or Unknown if the node cannot tell. Empty until the node has answered.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "exitCode", description: "Its exit code, if its node knows it.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "index", description: "Its completion index.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "initContainers", description: "The names of its init containers.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "job", description: "The name of the Job.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "jobUid", description: "The uid of the Job.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "node", description: "Its node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "pod", description: "The name of the pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "podUid", description: "The uid of the pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "repeated", description: "Its work was started again.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "replaced", description: "The Job was to start another pod in its place.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "resolved", description: "What a person has found out about the run: Complete or Failed.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "stepResult", description: "What it passes on to later steps of a pipeline.", shape: Shape::One, value: Value::Message(&M284), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::LostPod { fn schema() -> &'static Message { &M300 } }
+static M301: Message = Message { name: "io.k8s.api.records.v1.LostPodList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M300), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::LostPodList { fn schema() -> &'static Message { &M301 } }
+static M302: Message = Message { name: "io.k8s.api.records.v1.DueTimes", description: "Consecutive due times of a CronJob that have the same answer.", atomic: false, fields: &[
+Field { name: "count", description: "How many they are.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "estimated", description: "They are too many to count, so the count is an estimate.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "last", description: "The last of them, in the time zone of the CronJob.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::DueTimes { fn schema() -> &'static Message { &M302 } }
+static M303: Message = Message { name: "io.k8s.api.access.v1.User", description: "A person who may use the cluster. Deleting it ends their access at once.", atomic: false, fields: &[
 Field { name: "groups", description: "The groups that the person is in. A binding can give a role to a group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::User { fn schema() -> &'static Message { &M299 } }
-static M300: Message = Message { name: "io.k8s.api.access.v1.UserList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M299), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::User { fn schema() -> &'static Message { &M303 } }
+static M304: Message = Message { name: "io.k8s.api.access.v1.UserList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M303), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::UserList { fn schema() -> &'static Message { &M300 } }
-static M301: Message = Message { name: "io.k8s.api.access.v1.Credential", description: "A key that proves who sends a request. It is named by the SHA-256 hash of the public key. Its owner reference says whose key it is: a User's or a Node's. Deleting it ends the access by this key at once.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::UserList { fn schema() -> &'static Message { &M304 } }
+static M305: Message = Message { name: "io.k8s.api.access.v1.Credential", description: "A key that proves who sends a request. It is named by the SHA-256 hash of the public key. Its owner reference says whose key it is: a User's or a Node's. Deleting it ends the access by this key at once.", atomic: false, fields: &[
 Field { name: "invitation", description: "The Invitation that let the key in.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "machine", description: "The host name of the machine that a person has logged in on, as that machine says. Empty for nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Credential { fn schema() -> &'static Message { &M301 } }
-static M302: Message = Message { name: "io.k8s.api.access.v1.CredentialList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M301), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Credential { fn schema() -> &'static Message { &M305 } }
+static M306: Message = Message { name: "io.k8s.api.access.v1.CredentialList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M305), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::CredentialList { fn schema() -> &'static Message { &M302 } }
-static M303: Message = Message { name: "io.k8s.api.access.v1.Invitation", description: "Lets a person or new nodes into the cluster. Whoever has its secret may register a key. Deleting it makes the secret useless; keys that were registered before stay valid.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::CredentialList { fn schema() -> &'static Message { &M306 } }
+static M307: Message = Message { name: "io.k8s.api.access.v1.Invitation", description: "Lets a person or new nodes into the cluster. Whoever has its secret may register a key. Deleting it makes the secret useless; keys that were registered before stay valid.", atomic: false, fields: &[
 Field { name: "expirationSeconds", description: "How long it is valid, from its creation. One day by default.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "secretHash", description: "The SHA-256 hash of the secret, in hexadecimal digits. The secret itself is not stored.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
@@ -2264,90 +2319,90 @@ Field { name: "singleUse", description: "Whether it lets in a single key.", shap
 Field { name: "usedBy", description: "The Credential that has used it up, if singleUse is set. Set by the system.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "The User whom it lets in, who must also be its owner. If empty, it lets in nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Invitation { fn schema() -> &'static Message { &M303 } }
-static M304: Message = Message { name: "io.k8s.api.access.v1.InvitationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M303), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Invitation { fn schema() -> &'static Message { &M307 } }
+static M308: Message = Message { name: "io.k8s.api.access.v1.InvitationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M307), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::InvitationList { fn schema() -> &'static Message { &M304 } }
-static M305: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhookConfiguration", description: "Webhooks that may change or refuse objects before they are stored.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::InvitationList { fn schema() -> &'static Message { &M308 } }
+static M309: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhookConfiguration", description: "Webhooks that may change or refuse objects before they are stored.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "webhooks", description: "They are called one after the other.", shape: Shape::List, value: Value::Message(&M307), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "webhooks", description: "They are called one after the other.", shape: Shape::List, value: Value::Message(&M311), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration { fn schema() -> &'static Message { &M305 } }
-static M306: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhookConfigurationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M305), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration { fn schema() -> &'static Message { &M309 } }
+static M310: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhookConfigurationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M309), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfigurationList { fn schema() -> &'static Message { &M306 } }
-static M307: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhook", description: "An HTTPS server that may change or refuse objects before they are stored.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfigurationList { fn schema() -> &'static Message { &M310 } }
+static M311: Message = Message { name: "io.k8s.api.admissionregistration.v1.MutatingWebhook", description: "An HTTPS server that may change or refuse objects before they are stored.", atomic: false, fields: &[
 Field { name: "admissionReviewVersions", description: "The versions of AdmissionReview that the webhook reads. It gets the first that is v1 or v1beta1.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "clientConfig", description: "Where the webhook listens.", shape: Shape::One, value: Value::Message(&M311), is_required: true, merging: &PLAIN },
+Field { name: "clientConfig", description: "Where the webhook listens.", shape: Shape::One, value: Value::Message(&M315), is_required: true, merging: &PLAIN },
 Field { name: "failurePolicy", description: "What a failed call means: Fail (the default) refuses the request, Ignore lets it pass.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "matchConditions", description: "The webhook is only called if all of these are true.", shape: Shape::List, value: Value::Message(&M316), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "matchConditions", description: "The webhook is only called if all of these are true.", shape: Shape::List, value: Value::Message(&M320), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 Field { name: "matchPolicy", description: "Equivalent (the default) also matches requests in other versions of a resource; Exact does not.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "A domain name of three or more parts, such as images.example.org. Error messages show it.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespaceSelector", description: "Only objects in namespaces with these labels.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "objectSelector", description: "Only objects with these labels, before or after the request.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "reinvocationPolicy", description: "IfNeeded calls the webhook a second time if a later one has changed the object. The default is Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "The webhook reviews a request that matches one of these.", shape: Shape::List, value: Value::Message(&M314), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "The webhook reviews a request that matches one of these.", shape: Shape::List, value: Value::Message(&M318), is_required: false, merging: &PLAIN },
 Field { name: "sideEffects", description: "None or NoneOnDryRun: a dry run must not make the webhook change anything.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "timeoutSeconds", description: "How long a call may take, from 1 to 30. The default is 10.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhook { fn schema() -> &'static Message { &M307 } }
-static M308: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhookConfiguration", description: "Webhooks that may refuse objects, after all changes to them.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhook { fn schema() -> &'static Message { &M311 } }
+static M312: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhookConfiguration", description: "Webhooks that may refuse objects, after all changes to them.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "webhooks", description: "They are called at the same time.", shape: Shape::List, value: Value::Message(&M310), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "webhooks", description: "They are called at the same time.", shape: Shape::List, value: Value::Message(&M314), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration { fn schema() -> &'static Message { &M308 } }
-static M309: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhookConfigurationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M308), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration { fn schema() -> &'static Message { &M312 } }
+static M313: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhookConfigurationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M312), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfigurationList { fn schema() -> &'static Message { &M309 } }
-static M310: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhook", description: "An HTTPS server that may refuse objects before they are stored.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfigurationList { fn schema() -> &'static Message { &M313 } }
+static M314: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingWebhook", description: "An HTTPS server that may refuse objects before they are stored.", atomic: false, fields: &[
 Field { name: "admissionReviewVersions", description: "The versions of AdmissionReview that the webhook reads. It gets the first that is v1 or v1beta1.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "clientConfig", description: "Where the webhook listens.", shape: Shape::One, value: Value::Message(&M311), is_required: true, merging: &PLAIN },
+Field { name: "clientConfig", description: "Where the webhook listens.", shape: Shape::One, value: Value::Message(&M315), is_required: true, merging: &PLAIN },
 Field { name: "failurePolicy", description: "What a failed call means: Fail (the default) refuses the request, Ignore lets it pass.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "matchConditions", description: "The webhook is only called if all of these are true.", shape: Shape::List, value: Value::Message(&M316), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "matchConditions", description: "The webhook is only called if all of these are true.", shape: Shape::List, value: Value::Message(&M320), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 Field { name: "matchPolicy", description: "Equivalent (the default) also matches requests in other versions of a resource; Exact does not.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "A domain name of three or more parts, such as images.example.org. Error messages show it.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespaceSelector", description: "Only objects in namespaces with these labels.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "objectSelector", description: "Only objects with these labels, before or after the request.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "The webhook reviews a request that matches one of these.", shape: Shape::List, value: Value::Message(&M314), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "The webhook reviews a request that matches one of these.", shape: Shape::List, value: Value::Message(&M318), is_required: false, merging: &PLAIN },
 Field { name: "sideEffects", description: "None or NoneOnDryRun: a dry run must not make the webhook change anything.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "timeoutSeconds", description: "How long a call may take, from 1 to 30. The default is 10.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhook { fn schema() -> &'static Message { &M310 } }
-static M311: Message = Message { name: "io.k8s.api.admissionregistration.v1.WebhookClientConfig", description: "Where a webhook listens: at a URL, or behind a Service.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhook { fn schema() -> &'static Message { &M314 } }
+static M315: Message = Message { name: "io.k8s.api.admissionregistration.v1.WebhookClientConfig", description: "Where a webhook listens: at a URL, or behind a Service.", atomic: false, fields: &[
 Field { name: "caBundle", description: "The trusted certificates, in PEM. Only a URL can do without: then those of the server's machine count.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
-Field { name: "service", description: "A Service of this cluster. Its certificate must be valid for NAME.NAMESPACE.svc.", shape: Shape::One, value: Value::Message(&M312), is_required: false, merging: &PLAIN },
+Field { name: "service", description: "A Service of this cluster. Its certificate must be valid for NAME.NAMESPACE.svc.", shape: Shape::One, value: Value::Message(&M316), is_required: false, merging: &PLAIN },
 Field { name: "url", description: "An https URL that the servers can reach.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::WebhookClientConfig { fn schema() -> &'static Message { &M311 } }
-static M312: Message = Message { name: "io.k8s.api.admissionregistration.v1.ServiceReference", description: "A port and a path of a Service.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::WebhookClientConfig { fn schema() -> &'static Message { &M315 } }
+static M316: Message = Message { name: "io.k8s.api.admissionregistration.v1.ServiceReference", description: "A port and a path of a Service.", atomic: false, fields: &[
 Field { name: "name", description: "The name of the Service.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "The namespace of the Service.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "path", description: "The path of the HTTP request.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "A port of the Service. The default is 443.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ServiceReference { fn schema() -> &'static Message { &M312 } }
-static M313: Message = Message { name: "io.k8s.api.admissionregistration.v1.Rule", description: "Selects resources. \"*\" matches all.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ServiceReference { fn schema() -> &'static Message { &M316 } }
+static M317: Message = Message { name: "io.k8s.api.admissionregistration.v1.Rule", description: "Selects resources. \"*\" matches all.", atomic: false, fields: &[
 Field { name: "apiGroups", description: "\"\" is the core group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "apiVersions", description: "Such as v1.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "Such as pods, pods/exec or */scale. \"*\" matches no subresource, \"*/*\" matches everything.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scope", description: "Cluster, Namespaced or \"*\" (the default).", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Rule { fn schema() -> &'static Message { &M313 } }
-static M314: Message = Message { name: "io.k8s.api.admissionregistration.v1.RuleWithOperations", description: "Selects requests.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Rule { fn schema() -> &'static Message { &M317 } }
+static M318: Message = Message { name: "io.k8s.api.admissionregistration.v1.RuleWithOperations", description: "Selects requests.", atomic: false, fields: &[
 Field { name: "apiGroups", description: "\"\" is the core group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "apiVersions", description: "Such as v1.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "operations", description: "CREATE, UPDATE, DELETE, CONNECT or \"*\".", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "Such as pods, pods/exec or */scale. \"*\" matches no subresource, \"*/*\" matches everything.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scope", description: "Cluster, Namespaced or \"*\" (the default).", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::RuleWithOperations { fn schema() -> &'static Message { &M314 } }
-static M315: Message = Message { name: "io.k8s.api.admissionregistration.v1.NamedRuleWithOperations", description: "Selects requests, also by the names of their objects.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::RuleWithOperations { fn schema() -> &'static Message { &M318 } }
+static M319: Message = Message { name: "io.k8s.api.admissionregistration.v1.NamedRuleWithOperations", description: "Selects requests, also by the names of their objects.", atomic: true, fields: &[
 Field { name: "apiGroups", description: "\"\" is the core group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "apiVersions", description: "Such as v1.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "operations", description: "CREATE, UPDATE, DELETE, CONNECT or \"*\".", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2355,182 +2410,182 @@ Field { name: "resourceNames", description: "An empty list matches all names.", 
 Field { name: "resources", description: "Such as pods, pods/exec or */scale. \"*\" matches no subresource, \"*/*\" matches everything.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scope", description: "Cluster, Namespaced or \"*\" (the default).", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::NamedRuleWithOperations { fn schema() -> &'static Message { &M315 } }
-static M316: Message = Message { name: "io.k8s.api.admissionregistration.v1.MatchCondition", description: "Selects requests by a CEL expression.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::NamedRuleWithOperations { fn schema() -> &'static Message { &M319 } }
+static M320: Message = Message { name: "io.k8s.api.admissionregistration.v1.MatchCondition", description: "Selects requests by a CEL expression.", atomic: false, fields: &[
 Field { name: "expression", description: "True for the requests that are to be reviewed.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "Unique in its list.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MatchCondition { fn schema() -> &'static Message { &M316 } }
-static M317: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicy", description: "Checks requests with CEL expressions. It takes effect through a ValidatingAdmissionPolicyBinding.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MatchCondition { fn schema() -> &'static Message { &M320 } }
+static M321: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicy", description: "Checks requests with CEL expressions. It takes effect through a ValidatingAdmissionPolicyBinding.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which requests, and which checks.", shape: Shape::One, value: Value::Message(&M319), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What is known about the expressions.", shape: Shape::One, value: Value::Message(&M320), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which requests, and which checks.", shape: Shape::One, value: Value::Message(&M323), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What is known about the expressions.", shape: Shape::One, value: Value::Message(&M324), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy { fn schema() -> &'static Message { &M317 } }
-static M318: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M317), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy { fn schema() -> &'static Message { &M321 } }
+static M322: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M321), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyList { fn schema() -> &'static Message { &M318 } }
-static M319: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicySpec", description: "Which requests a policy checks, and how.", atomic: false, fields: &[
-Field { name: "auditAnnotations", description: "Values for the audit log.", shape: Shape::List, value: Value::Message(&M326), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyList { fn schema() -> &'static Message { &M322 } }
+static M323: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicySpec", description: "Which requests a policy checks, and how.", atomic: false, fields: &[
+Field { name: "auditAnnotations", description: "Values for the audit log.", shape: Shape::List, value: Value::Message(&M330), is_required: false, merging: &PLAIN },
 Field { name: "failurePolicy", description: "What an error in an expression or a binding means: Fail (the default) or Ignore.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "matchConditions", description: "The policy only applies if all of these are true.", shape: Shape::List, value: Value::Message(&M316), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "matchConstraints", description: "Which requests.", shape: Shape::One, value: Value::Message(&M324), is_required: false, merging: &PLAIN },
-Field { name: "paramKind", description: "The kind of the objects that expressions read as `params`.", shape: Shape::One, value: Value::Message(&M323), is_required: false, merging: &PLAIN },
-Field { name: "validations", description: "Each of these must be true.", shape: Shape::List, value: Value::Message(&M325), is_required: false, merging: &PLAIN },
-Field { name: "variables", description: "Values that later expressions read as `variables.NAME`.", shape: Shape::List, value: Value::Message(&M327), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "matchConditions", description: "The policy only applies if all of these are true.", shape: Shape::List, value: Value::Message(&M320), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "matchConstraints", description: "Which requests.", shape: Shape::One, value: Value::Message(&M328), is_required: false, merging: &PLAIN },
+Field { name: "paramKind", description: "The kind of the objects that expressions read as `params`.", shape: Shape::One, value: Value::Message(&M327), is_required: false, merging: &PLAIN },
+Field { name: "validations", description: "Each of these must be true.", shape: Shape::List, value: Value::Message(&M329), is_required: false, merging: &PLAIN },
+Field { name: "variables", description: "Values that later expressions read as `variables.NAME`.", shape: Shape::List, value: Value::Message(&M331), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicySpec { fn schema() -> &'static Message { &M319 } }
-static M320: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyStatus", description: "What is known about the expressions of a policy.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicySpec { fn schema() -> &'static Message { &M323 } }
+static M324: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyStatus", description: "What is known about the expressions of a policy.", atomic: false, fields: &[
 Field { name: "conditions", description: "The state of the policy.", shape: Shape::List, value: Value::Message(&M0), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "typeChecking", description: "What comparing the expressions with the schemas has found.", shape: Shape::One, value: Value::Message(&M321), is_required: false, merging: &PLAIN },
+Field { name: "typeChecking", description: "What comparing the expressions with the schemas has found.", shape: Shape::One, value: Value::Message(&M325), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyStatus { fn schema() -> &'static Message { &M320 } }
-static M321: Message = Message { name: "io.k8s.api.admissionregistration.v1.TypeChecking", description: "What comparing expressions with schemas has found.", atomic: false, fields: &[
-Field { name: "expressionWarnings", description: "One for each doubtful expression.", shape: Shape::List, value: Value::Message(&M322), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyStatus { fn schema() -> &'static Message { &M324 } }
+static M325: Message = Message { name: "io.k8s.api.admissionregistration.v1.TypeChecking", description: "What comparing expressions with schemas has found.", atomic: false, fields: &[
+Field { name: "expressionWarnings", description: "One for each doubtful expression.", shape: Shape::List, value: Value::Message(&M326), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::TypeChecking { fn schema() -> &'static Message { &M321 } }
-static M322: Message = Message { name: "io.k8s.api.admissionregistration.v1.ExpressionWarning", description: "A doubt about an expression.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::TypeChecking { fn schema() -> &'static Message { &M325 } }
+static M326: Message = Message { name: "io.k8s.api.admissionregistration.v1.ExpressionWarning", description: "A doubt about an expression.", atomic: false, fields: &[
 Field { name: "fieldRef", description: "The path of the expression in the policy.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "warning", description: "For people.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ExpressionWarning { fn schema() -> &'static Message { &M322 } }
-static M323: Message = Message { name: "io.k8s.api.admissionregistration.v1.ParamKind", description: "The kind of a policy's parameters.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ExpressionWarning { fn schema() -> &'static Message { &M326 } }
+static M327: Message = Message { name: "io.k8s.api.admissionregistration.v1.ParamKind", description: "The kind of a policy's parameters.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "Such as v1 or example.org/v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Such as ConfigMap.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ParamKind { fn schema() -> &'static Message { &M323 } }
-static M324: Message = Message { name: "io.k8s.api.admissionregistration.v1.MatchResources", description: "Selects the requests of a policy or a binding.", atomic: true, fields: &[
-Field { name: "excludeResourceRules", description: "A request must match none of these.", shape: Shape::List, value: Value::Message(&M315), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ParamKind { fn schema() -> &'static Message { &M327 } }
+static M328: Message = Message { name: "io.k8s.api.admissionregistration.v1.MatchResources", description: "Selects the requests of a policy or a binding.", atomic: true, fields: &[
+Field { name: "excludeResourceRules", description: "A request must match none of these.", shape: Shape::List, value: Value::Message(&M319), is_required: false, merging: &PLAIN },
 Field { name: "matchPolicy", description: "Equivalent (the default) also matches requests in other versions of a resource; Exact does not.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespaceSelector", description: "Only objects in namespaces with these labels.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "objectSelector", description: "Only objects with these labels, before or after the request.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
-Field { name: "resourceRules", description: "A request has to match one of these.", shape: Shape::List, value: Value::Message(&M315), is_required: false, merging: &PLAIN },
+Field { name: "resourceRules", description: "A request has to match one of these.", shape: Shape::List, value: Value::Message(&M319), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MatchResources { fn schema() -> &'static Message { &M324 } }
-static M325: Message = Message { name: "io.k8s.api.admissionregistration.v1.Validation", description: "One check of a policy.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::MatchResources { fn schema() -> &'static Message { &M328 } }
+static M329: Message = Message { name: "io.k8s.api.admissionregistration.v1.Validation", description: "One check of a policy.", atomic: false, fields: &[
 Field { name: "expression", description: "A CEL expression that is true for good requests.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "message", description: "What the client is told otherwise.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "messageExpression", description: "A CEL expression whose result replaces the message.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "The reason in the response: Invalid (the default), Forbidden or RequestEntityTooLarge.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Validation { fn schema() -> &'static Message { &M325 } }
-static M326: Message = Message { name: "io.k8s.api.admissionregistration.v1.AuditAnnotation", description: "A value for the audit log.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Validation { fn schema() -> &'static Message { &M329 } }
+static M330: Message = Message { name: "io.k8s.api.admissionregistration.v1.AuditAnnotation", description: "A value for the audit log.", atomic: false, fields: &[
 Field { name: "key", description: "The log shows it after the name of the policy.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "valueExpression", description: "A CEL expression that gives a string or null.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::AuditAnnotation { fn schema() -> &'static Message { &M326 } }
-static M327: Message = Message { name: "io.k8s.api.admissionregistration.v1.Variable", description: "A named CEL expression.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::AuditAnnotation { fn schema() -> &'static Message { &M330 } }
+static M331: Message = Message { name: "io.k8s.api.admissionregistration.v1.Variable", description: "A named CEL expression.", atomic: true, fields: &[
 Field { name: "expression", description: "It may read the variables before it.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "An identifier of CEL.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Variable { fn schema() -> &'static Message { &M327 } }
-static M328: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBinding", description: "Puts a ValidatingAdmissionPolicy into effect.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::Variable { fn schema() -> &'static Message { &M331 } }
+static M332: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBinding", description: "Puts a ValidatingAdmissionPolicy into effect.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which policy, for which requests, and with what effect.", shape: Shape::One, value: Value::Message(&M330), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which policy, for which requests, and with what effect.", shape: Shape::One, value: Value::Message(&M334), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding { fn schema() -> &'static Message { &M328 } }
-static M329: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBindingList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M328), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding { fn schema() -> &'static Message { &M332 } }
+static M333: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBindingList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M332), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingList { fn schema() -> &'static Message { &M329 } }
-static M330: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBindingSpec", description: "Which policy applies to which requests.", atomic: false, fields: &[
-Field { name: "matchResources", description: "Narrows the requests that the policy selects.", shape: Shape::One, value: Value::Message(&M324), is_required: false, merging: &PLAIN },
-Field { name: "paramRef", description: "The parameters, if the policy has a paramKind.", shape: Shape::One, value: Value::Message(&M331), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingList { fn schema() -> &'static Message { &M333 } }
+static M334: Message = Message { name: "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyBindingSpec", description: "Which policy applies to which requests.", atomic: false, fields: &[
+Field { name: "matchResources", description: "Narrows the requests that the policy selects.", shape: Shape::One, value: Value::Message(&M328), is_required: false, merging: &PLAIN },
+Field { name: "paramRef", description: "The parameters, if the policy has a paramKind.", shape: Shape::One, value: Value::Message(&M335), is_required: false, merging: &PLAIN },
 Field { name: "policyName", description: "The name of the ValidatingAdmissionPolicy.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "validationActions", description: "What a failed check causes: Deny, Warn or Audit.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingSpec { fn schema() -> &'static Message { &M330 } }
-static M331: Message = Message { name: "io.k8s.api.admissionregistration.v1.ParamRef", description: "Selects parameters, by name or by labels.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingSpec { fn schema() -> &'static Message { &M334 } }
+static M335: Message = Message { name: "io.k8s.api.admissionregistration.v1.ParamRef", description: "Selects parameters, by name or by labels.", atomic: true, fields: &[
 Field { name: "name", description: "The name of one object.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "If empty, the namespace of the request.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "parameterNotFoundAction", description: "What it means if there is no such object: Allow or Deny.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "The policy has to hold with each object that has these labels.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ParamRef { fn schema() -> &'static Message { &M331 } }
-static M332: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIService", description: "Names another server for an API group. Bosun stores it, but passes no requests on to that server.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ParamRef { fn schema() -> &'static Message { &M335 } }
+static M336: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIService", description: "Names another server for an API group. Bosun stores it, but passes no requests on to that server.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The group and its server.", shape: Shape::One, value: Value::Message(&M335), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Whether the group is served.", shape: Shape::One, value: Value::Message(&M336), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The group and its server.", shape: Shape::One, value: Value::Message(&M339), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Whether the group is served.", shape: Shape::One, value: Value::Message(&M340), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiService { fn schema() -> &'static Message { &M332 } }
-static M333: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiService { fn schema() -> &'static Message { &M336 } }
+static M337: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceCondition { fn schema() -> &'static Message { &M333 } }
-static M334: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M332), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceCondition { fn schema() -> &'static Message { &M337 } }
+static M338: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M336), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceList { fn schema() -> &'static Message { &M334 } }
-static M335: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceSpec", description: "An API group and its server.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceList { fn schema() -> &'static Message { &M338 } }
+static M339: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceSpec", description: "An API group and its server.", atomic: false, fields: &[
 Field { name: "caBundle", description: "The authorities of the server's certificate, as PEM.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
 Field { name: "group", description: "The API group. The name of the object is VERSION.GROUP.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "groupPriorityMinimum", description: "The rank of the group in discovery, from 1 to 20000.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "insecureSkipTLSVerify", description: "Whether any certificate of the server will do.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "service", description: "The Service in front of the server.", shape: Shape::One, value: Value::Message(&M337), is_required: false, merging: &PLAIN },
+Field { name: "service", description: "The Service in front of the server.", shape: Shape::One, value: Value::Message(&M341), is_required: false, merging: &PLAIN },
 Field { name: "version", description: "The version within the group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "versionPriority", description: "The rank of the version within its group, from 1 to 1000.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceSpec { fn schema() -> &'static Message { &M335 } }
-static M336: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceStatus", description: "Whether the group of an APIService is served.", atomic: false, fields: &[
-Field { name: "conditions", description: "Available, with the reason.", shape: Shape::List, value: Value::Message(&M333), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceSpec { fn schema() -> &'static Message { &M339 } }
+static M340: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceStatus", description: "Whether the group of an APIService is served.", atomic: false, fields: &[
+Field { name: "conditions", description: "Available, with the reason.", shape: Shape::List, value: Value::Message(&M337), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceStatus { fn schema() -> &'static Message { &M336 } }
-static M337: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.ServiceReference", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceStatus { fn schema() -> &'static Message { &M340 } }
+static M341: Message = Message { name: "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.ServiceReference", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "443 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ServiceReference { fn schema() -> &'static Message { &M337 } }
-static M338: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevision", description: "An earlier or present template of a StatefulSet or a DaemonSet. `kubectl rollout undo` goes back to one.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apiregistration::v1::ServiceReference { fn schema() -> &'static Message { &M341 } }
+static M342: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevision", description: "An earlier or present template of a StatefulSet or a DaemonSet. `kubectl rollout undo` goes back to one.", atomic: false, fields: &[
 Field { name: "data", description: "A patch of its owner that brings this template back. Cannot be changed.", shape: Shape::One, value: Value::RawExtension, is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "revision", description: "Its number in the history of its owner. The highest one is in use.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevision { fn schema() -> &'static Message { &M338 } }
-static M339: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevisionList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M338), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevision { fn schema() -> &'static Message { &M342 } }
+static M343: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevisionList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M342), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevisionList { fn schema() -> &'static Message { &M339 } }
-static M340: Message = Message { name: "io.k8s.api.apps.v1.DaemonSet", description: "Keeps a pod on each node, or on each that the template chooses.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevisionList { fn schema() -> &'static Message { &M343 } }
+static M344: Message = Message { name: "io.k8s.api.apps.v1.DaemonSet", description: "Keeps a pod on each node, or on each that the template chooses.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, on which nodes.", shape: Shape::One, value: Value::Message(&M343), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many nodes have one.", shape: Shape::One, value: Value::Message(&M344), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, on which nodes.", shape: Shape::One, value: Value::Message(&M347), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many nodes have one.", shape: Shape::One, value: Value::Message(&M348), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSet { fn schema() -> &'static Message { &M340 } }
-static M341: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSet { fn schema() -> &'static Message { &M344 } }
+static M345: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetCondition { fn schema() -> &'static Message { &M341 } }
-static M342: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M340), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetCondition { fn schema() -> &'static Message { &M345 } }
+static M346: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M344), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetList { fn schema() -> &'static Message { &M342 } }
-static M343: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetSpec", description: "Which pods a DaemonSet keeps, and how it replaces them.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetList { fn schema() -> &'static Message { &M346 } }
+static M347: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetSpec", description: "Which pods a DaemonSet keeps, and how it replaces them.", atomic: false, fields: &[
 Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
 Field { name: "template", description: "The pods to create. Its nodeSelector, affinity and tolerations choose the nodes.", shape: Shape::One, value: Value::Message(&M196), is_required: true, merging: &PLAIN },
-Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M345), is_required: false, merging: &PLAIN },
+Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M349), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetSpec { fn schema() -> &'static Message { &M343 } }
-static M344: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetStatus", description: "How many nodes have a pod of a DaemonSet.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetSpec { fn schema() -> &'static Message { &M347 } }
+static M348: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetStatus", description: "How many nodes have a pod of a DaemonSet.", atomic: false, fields: &[
 Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M341), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M345), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "currentNumberScheduled", description: "How many nodes that should have a pod have one.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredNumberScheduled", description: "How many nodes should have a pod.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "numberAvailable", description: "On how many it has been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2540,19 +2595,19 @@ Field { name: "numberUnavailable", description: "On how many it has not.", shape
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "updatedNumberScheduled", description: "On how many it is from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetStatus { fn schema() -> &'static Message { &M344 } }
-static M345: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetUpdateStrategy", description: "What happens to the pods of a DaemonSet when its template changes.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "How many pods a rolling update replaces at a time.", shape: Shape::One, value: Value::Message(&M357), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetStatus { fn schema() -> &'static Message { &M348 } }
+static M349: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetUpdateStrategy", description: "What happens to the pods of a DaemonSet when its template changes.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "How many pods a rolling update replaces at a time.", shape: Shape::One, value: Value::Message(&M361), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetUpdateStrategy { fn schema() -> &'static Message { &M345 } }
-static M346: Message = Message { name: "io.k8s.api.apps.v1.Deployment", description: "Keeps a number of equal pods running, and replaces them step by step when their template changes.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetUpdateStrategy { fn schema() -> &'static Message { &M349 } }
+static M350: Message = Message { name: "io.k8s.api.apps.v1.Deployment", description: "Keeps a number of equal pods running, and replaces them step by step when their template changes.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, how many, and how new ones replace old ones.", shape: Shape::One, value: Value::Message(&M349), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are, and whether the latest rollout has come to its end.", shape: Shape::One, value: Value::Message(&M350), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, how many, and how new ones replace old ones.", shape: Shape::One, value: Value::Message(&M353), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are, and whether the latest rollout has come to its end.", shape: Shape::One, value: Value::Message(&M354), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::Deployment { fn schema() -> &'static Message { &M346 } }
-static M347: Message = Message { name: "io.k8s.api.apps.v1.DeploymentCondition", description: "What is known of a rollout.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::Deployment { fn schema() -> &'static Message { &M350 } }
+static M351: Message = Message { name: "io.k8s.api.apps.v1.DeploymentCondition", description: "What is known of a rollout.", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "Since when it has this status.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastUpdateTime", description: "When there was last any progress.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2560,27 +2615,27 @@ Field { name: "reason", description: "One word that says why, for programs.", sh
 Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Available, Progressing or ReplicaFailure.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentCondition { fn schema() -> &'static Message { &M347 } }
-static M348: Message = Message { name: "io.k8s.api.apps.v1.DeploymentList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M346), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentCondition { fn schema() -> &'static Message { &M351 } }
+static M352: Message = Message { name: "io.k8s.api.apps.v1.DeploymentList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M350), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentList { fn schema() -> &'static Message { &M348 } }
-static M349: Message = Message { name: "io.k8s.api.apps.v1.DeploymentSpec", description: "Which pods a Deployment keeps, how many, and how new ones replace old ones.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentList { fn schema() -> &'static Message { &M352 } }
+static M353: Message = Message { name: "io.k8s.api.apps.v1.DeploymentSpec", description: "Which pods a Deployment keeps, how many, and how new ones replace old ones.", atomic: false, fields: &[
 Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "paused", description: "While it is true, changes of the template begin no rollout.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "progressDeadlineSeconds", description: "How many seconds a rollout may make no progress before the condition Progressing says that it hangs; 600 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "revisionHistoryLimit", description: "How many earlier versions are kept, for going back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
-Field { name: "strategy", description: "How new pods replace old ones.", shape: Shape::One, value: Value::Message(&M351), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "retainKeys", default: "" } },
+Field { name: "strategy", description: "How new pods replace old ones.", shape: Shape::One, value: Value::Message(&M355), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "retainKeys", default: "" } },
 Field { name: "template", description: "The pods to make. A change of it begins a rollout.", shape: Shape::One, value: Value::Message(&M196), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentSpec { fn schema() -> &'static Message { &M349 } }
-static M350: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStatus", description: "How many pods a Deployment has, and how far its rollout is.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentSpec { fn schema() -> &'static Message { &M353 } }
+static M354: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStatus", description: "How many pods a Deployment has, and how far its rollout is.", atomic: false, fields: &[
 Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "collisionCount", description: "How often the name for a new ReplicaSet was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether enough pods are available, and whether the rollout makes progress.", shape: Shape::List, value: Value::Message(&M347), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "Whether enough pods are available, and whether the rollout makes progress.", shape: Shape::List, value: Value::Message(&M351), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "replicas", description: "How many pods there are, old and new.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2588,109 +2643,109 @@ Field { name: "terminatingReplicas", description: "How many are being ended.", s
 Field { name: "unavailableReplicas", description: "How many are wanted and not available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "updatedReplicas", description: "How many of them are made from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStatus { fn schema() -> &'static Message { &M350 } }
-static M351: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStrategy", description: "How new pods replace old ones.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "How many pods may be missing and surplus during an update; only with RollingUpdate.", shape: Shape::One, value: Value::Message(&M358), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStatus { fn schema() -> &'static Message { &M354 } }
+static M355: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStrategy", description: "How new pods replace old ones.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "How many pods may be missing and surplus during an update; only with RollingUpdate.", shape: Shape::One, value: Value::Message(&M362), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "RollingUpdate (the default), or Recreate: all old pods end before the first new one starts.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStrategy { fn schema() -> &'static Message { &M351 } }
-static M352: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSet", description: "Keeps a number of equal pods running.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStrategy { fn schema() -> &'static Message { &M355 } }
+static M356: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSet", description: "Keeps a number of equal pods running.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M355), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M356), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M359), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M360), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSet { fn schema() -> &'static Message { &M352 } }
-static M353: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSet { fn schema() -> &'static Message { &M356 } }
+static M357: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetCondition { fn schema() -> &'static Message { &M353 } }
-static M354: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M352), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetCondition { fn schema() -> &'static Message { &M357 } }
+static M358: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M356), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetList { fn schema() -> &'static Message { &M354 } }
-static M355: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetSpec", description: "Which pods a ReplicaSet keeps, and how many.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetList { fn schema() -> &'static Message { &M358 } }
+static M359: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetSpec", description: "Which pods a ReplicaSet keeps, and how many.", atomic: false, fields: &[
 Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods are counted. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
 Field { name: "template", description: "The pods to make. Those that exist keep what they were made from.", shape: Shape::One, value: Value::Message(&M196), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetSpec { fn schema() -> &'static Message { &M355 } }
-static M356: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetStatus", description: "How many pods a ReplicaSet has.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetSpec { fn schema() -> &'static Message { &M359 } }
+static M360: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetStatus", description: "How many pods a ReplicaSet has.", atomic: false, fields: &[
 Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What keeps it from having the pods it wants.", shape: Shape::List, value: Value::Message(&M353), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "What keeps it from having the pods it wants.", shape: Shape::List, value: Value::Message(&M357), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "fullyLabeledReplicas", description: "How many of them have all labels of the template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "replicas", description: "How many pods there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "terminatingReplicas", description: "How many are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetStatus { fn schema() -> &'static Message { &M356 } }
-static M357: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDaemonSet", description: "How many pods of a DaemonSet are replaced at a time.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetStatus { fn schema() -> &'static Message { &M360 } }
+static M361: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDaemonSet", description: "How many pods of a DaemonSet are replaced at a time.", atomic: false, fields: &[
 Field { name: "maxSurge", description: "On how many nodes the new pod may start before the old one ends; 0 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "maxUnavailable", description: "On how many nodes the pod may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDaemonSet { fn schema() -> &'static Message { &M357 } }
-static M358: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDeployment", description: "How many pods may be missing and surplus during an update. One of the two has to be more than 0.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDaemonSet { fn schema() -> &'static Message { &M361 } }
+static M362: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDeployment", description: "How many pods may be missing and surplus during an update. One of the two has to be more than 0.", atomic: false, fields: &[
 Field { name: "maxSurge", description: "How many pods may exist beyond the wanted ones, as a number or a share such as 25%, rounded up; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "maxUnavailable", description: "How many of the wanted pods may be unavailable, as a number or a share such as 25%, rounded down; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDeployment { fn schema() -> &'static Message { &M358 } }
-static M359: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateStatefulSetStrategy", description: "Which pods of a StatefulSet are replaced, and how many at a time.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDeployment { fn schema() -> &'static Message { &M362 } }
+static M363: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateStatefulSetStrategy", description: "Which pods of a StatefulSet are replaced, and how many at a time.", atomic: false, fields: &[
 Field { name: "maxUnavailable", description: "How many pods may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "partition", description: "Pods with a lower number keep the old template; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateStatefulSetStrategy { fn schema() -> &'static Message { &M359 } }
-static M360: Message = Message { name: "io.k8s.api.apps.v1.StatefulSet", description: "Keeps pods that each have a lasting name and, if it has claim templates, storage of their own.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateStatefulSetStrategy { fn schema() -> &'static Message { &M363 } }
+static M364: Message = Message { name: "io.k8s.api.apps.v1.StatefulSet", description: "Keeps pods that each have a lasting name and, if it has claim templates, storage of their own.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M365), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M366), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M369), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M370), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSet { fn schema() -> &'static Message { &M360 } }
-static M361: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSet { fn schema() -> &'static Message { &M364 } }
+static M365: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetCondition { fn schema() -> &'static Message { &M361 } }
-static M362: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M360), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetCondition { fn schema() -> &'static Message { &M365 } }
+static M366: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M364), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetList { fn schema() -> &'static Message { &M362 } }
-static M363: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetOrdinals", description: "Which numbers the pods of a StatefulSet have.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetList { fn schema() -> &'static Message { &M366 } }
+static M367: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetOrdinals", description: "Which numbers the pods of a StatefulSet have.", atomic: false, fields: &[
 Field { name: "start", description: "The first number; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetOrdinals { fn schema() -> &'static Message { &M363 } }
-static M364: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more: Retain, which is the default, or Delete.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetOrdinals { fn schema() -> &'static Message { &M367 } }
+static M368: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more: Retain, which is the default, or Delete.", atomic: false, fields: &[
 Field { name: "whenDeleted", description: "When the StatefulSet is deleted.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "whenScaled", description: "When it gets fewer replicas.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy { fn schema() -> &'static Message { &M364 } }
-static M365: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetSpec", description: "Which pods a StatefulSet keeps, and how it replaces them.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy { fn schema() -> &'static Message { &M368 } }
+static M369: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetSpec", description: "Which pods a StatefulSet keeps, and how it replaces them.", atomic: false, fields: &[
 Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "ordinals", description: "Which numbers the pods have.", shape: Shape::One, value: Value::Message(&M363), is_required: false, merging: &PLAIN },
-Field { name: "persistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more.", shape: Shape::One, value: Value::Message(&M364), is_required: false, merging: &PLAIN },
+Field { name: "ordinals", description: "Which numbers the pods have.", shape: Shape::One, value: Value::Message(&M367), is_required: false, merging: &PLAIN },
+Field { name: "persistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more.", shape: Shape::One, value: Value::Message(&M368), is_required: false, merging: &PLAIN },
 Field { name: "podManagementPolicy", description: "OrderedReady, which is the default: a pod is created when all before it are ready. Or Parallel.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
 Field { name: "serviceName", description: "The Service that gives the pods DNS names. It becomes their subdomain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "template", description: "The pods to create.", shape: Shape::One, value: Value::Message(&M196), is_required: true, merging: &PLAIN },
-Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M367), is_required: false, merging: &PLAIN },
+Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M371), is_required: false, merging: &PLAIN },
 Field { name: "volumeClaimTemplates", description: "Claims for storage. Each pod gets its own, and keeps them when it is replaced. Containers mount them by their names.", shape: Shape::List, value: Value::Message(&M159), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetSpec { fn schema() -> &'static Message { &M365 } }
-static M366: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetStatus", description: "How many pods a StatefulSet has.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetSpec { fn schema() -> &'static Message { &M369 } }
+static M370: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetStatus", description: "How many pods a StatefulSet has.", atomic: false, fields: &[
 Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M361), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M365), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "currentReplicas", description: "How many are from currentRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "currentRevision", description: "The ControllerRevision from before the update that is going on; without one, the same as updateRevision.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
@@ -2699,65 +2754,65 @@ Field { name: "replicas", description: "How many pods there are.", shape: Shape:
 Field { name: "updateRevision", description: "The ControllerRevision of the present template.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "updatedReplicas", description: "How many are from updateRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetStatus { fn schema() -> &'static Message { &M366 } }
-static M367: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetUpdateStrategy", description: "What happens to the pods of a StatefulSet when its template changes.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "Which pods a rolling update replaces, and how many at a time.", shape: Shape::One, value: Value::Message(&M359), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetStatus { fn schema() -> &'static Message { &M370 } }
+static M371: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetUpdateStrategy", description: "What happens to the pods of a StatefulSet when its template changes.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "Which pods a rolling update replaces, and how many at a time.", shape: Shape::One, value: Value::Message(&M363), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy { fn schema() -> &'static Message { &M367 } }
-static M368: Message = Message { name: "io.k8s.api.autoscaling.v2.ContainerResourceMetricSource", description: "The usage of one container in each pod.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy { fn schema() -> &'static Message { &M371 } }
+static M372: Message = Message { name: "io.k8s.api.autoscaling.v2.ContainerResourceMetricSource", description: "The usage of one container in each pod.", atomic: false, fields: &[
 Field { name: "container", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "cpu or memory.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M384), is_required: true, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricSource { fn schema() -> &'static Message { &M368 } }
-static M369: Message = Message { name: "io.k8s.api.autoscaling.v2.ContainerResourceMetricStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricSource { fn schema() -> &'static Message { &M372 } }
+static M373: Message = Message { name: "io.k8s.api.autoscaling.v2.ContainerResourceMetricStatus", description: "", atomic: false, fields: &[
 Field { name: "container", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
+Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricStatus { fn schema() -> &'static Message { &M369 } }
-static M370: Message = Message { name: "io.k8s.api.autoscaling.v2.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricStatus { fn schema() -> &'static Message { &M373 } }
+static M374: Message = Message { name: "io.k8s.api.autoscaling.v2.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::CrossVersionObjectReference { fn schema() -> &'static Message { &M370 } }
-static M371: Message = Message { name: "io.k8s.api.autoscaling.v2.ExternalMetricSource", description: "A figure from outside the cluster. Bosun does not measure it.", atomic: false, fields: &[
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M384), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::CrossVersionObjectReference { fn schema() -> &'static Message { &M374 } }
+static M375: Message = Message { name: "io.k8s.api.autoscaling.v2.ExternalMetricSource", description: "A figure from outside the cluster. Bosun does not measure it.", atomic: false, fields: &[
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricSource { fn schema() -> &'static Message { &M371 } }
-static M372: Message = Message { name: "io.k8s.api.autoscaling.v2.ExternalMetricStatus", description: "", atomic: false, fields: &[
-Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricSource { fn schema() -> &'static Message { &M375 } }
+static M376: Message = Message { name: "io.k8s.api.autoscaling.v2.ExternalMetricStatus", description: "", atomic: false, fields: &[
+Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: true, merging: &PLAIN },
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricStatus { fn schema() -> &'static Message { &M372 } }
-static M373: Message = Message { name: "io.k8s.api.autoscaling.v2.HPAScalingPolicy", description: "By how much the replicas may change within a period.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricStatus { fn schema() -> &'static Message { &M376 } }
+static M377: Message = Message { name: "io.k8s.api.autoscaling.v2.HPAScalingPolicy", description: "By how much the replicas may change within a period.", atomic: false, fields: &[
 Field { name: "periodSeconds", description: "At most 1800.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "The unit of the value: Pods, or Percent of the replicas at the start of the period.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingPolicy { fn schema() -> &'static Message { &M373 } }
-static M374: Message = Message { name: "io.k8s.api.autoscaling.v2.HPAScalingRules", description: "How fast the replicas change in one direction.", atomic: false, fields: &[
-Field { name: "policies", description: "", shape: Shape::List, value: Value::Message(&M373), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingPolicy { fn schema() -> &'static Message { &M377 } }
+static M378: Message = Message { name: "io.k8s.api.autoscaling.v2.HPAScalingRules", description: "How fast the replicas change in one direction.", atomic: false, fields: &[
+Field { name: "policies", description: "", shape: Shape::List, value: Value::Message(&M377), is_required: false, merging: &PLAIN },
 Field { name: "selectPolicy", description: "Max takes the policy that allows the largest change, Min the smallest, and Disabled allows none. Max when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "stabilizationWindowSeconds", description: "For how long the metrics must have asked for a change; at most 3600. When left out, 0 upwards and 300 downwards.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "tolerance", description: "By which share the usage may miss its target without a change; 0.1 when left out.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingRules { fn schema() -> &'static Message { &M374 } }
-static M375: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU or memory its pods use.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingRules { fn schema() -> &'static Message { &M378 } }
+static M379: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU or memory its pods use.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M379), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M380), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M383), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M384), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M375 } }
-static M376: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerBehavior", description: "", atomic: false, fields: &[
-Field { name: "scaleDown", description: "", shape: Shape::One, value: Value::Message(&M374), is_required: false, merging: &PLAIN },
-Field { name: "scaleUp", description: "", shape: Shape::One, value: Value::Message(&M374), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M379 } }
+static M380: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerBehavior", description: "", atomic: false, fields: &[
+Field { name: "scaleDown", description: "", shape: Shape::One, value: Value::Message(&M378), is_required: false, merging: &PLAIN },
+Field { name: "scaleUp", description: "", shape: Shape::One, value: Value::Message(&M378), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerBehavior { fn schema() -> &'static Message { &M376 } }
-static M377: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerBehavior { fn schema() -> &'static Message { &M380 } }
+static M381: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
@@ -2765,115 +2820,115 @@ Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, 
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerCondition { fn schema() -> &'static Message { &M377 } }
-static M378: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M375), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerCondition { fn schema() -> &'static Message { &M381 } }
+static M382: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M379), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M378 } }
-static M379: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
-Field { name: "behavior", description: "How fast the replicas change.", shape: Shape::One, value: Value::Message(&M376), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M382 } }
+static M383: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
+Field { name: "behavior", description: "How fast the replicas change.", shape: Shape::One, value: Value::Message(&M380), is_required: false, merging: &PLAIN },
 Field { name: "maxReplicas", description: "The most replicas.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "metrics", description: "The metric that asks for the most replicas decides. When left out, the target is 80% of the requested CPU.", shape: Shape::List, value: Value::Message(&M382), is_required: false, merging: &PLAIN },
+Field { name: "metrics", description: "The metric that asks for the most replicas decides. When left out, the target is 80% of the requested CPU.", shape: Shape::List, value: Value::Message(&M386), is_required: false, merging: &PLAIN },
 Field { name: "minReplicas", description: "The fewest replicas; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M370), is_required: true, merging: &PLAIN },
+Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M374), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M379 } }
-static M380: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
-Field { name: "changes", description: "The replicas that the autoscaler has added, or removed if negative, within the periods of its policies. Bosun's own, too.", shape: Shape::List, value: Value::Message(&M392), is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "AbleToScale, ScalingActive and ScalingLimited.", shape: Shape::List, value: Value::Message(&M377), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "currentMetrics", description: "The last measurements, in the order of spec.metrics.", shape: Shape::List, value: Value::Message(&M383), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M383 } }
+static M384: Message = Message { name: "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
+Field { name: "changes", description: "The replicas that the autoscaler has added, or removed if negative, within the periods of its policies. Bosun's own, too.", shape: Shape::List, value: Value::Message(&M396), is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "AbleToScale, ScalingActive and ScalingLimited.", shape: Shape::List, value: Value::Message(&M381), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "currentMetrics", description: "The last measurements, in the order of spec.metrics.", shape: Shape::List, value: Value::Message(&M387), is_required: false, merging: &PLAIN },
 Field { name: "currentReplicas", description: "The replicas of the workload before the last decision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "desiredReplicas", description: "The replicas after the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastScaleTime", description: "When the autoscaler last changed the replicas.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "recommendations", description: "The replicas that the metrics have asked for within the stabilization windows, oldest first. Each entry holds from its time until the next. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M392), is_required: false, merging: &PLAIN },
+Field { name: "recommendations", description: "The replicas that the metrics have asked for within the stabilization windows, oldest first. Each entry holds from its time until the next. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M396), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M380 } }
-static M381: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricIdentifier", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M384 } }
+static M385: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricIdentifier", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "selector", description: "", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricIdentifier { fn schema() -> &'static Message { &M381 } }
-static M382: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricSpec", description: "What to measure, and its target.", atomic: false, fields: &[
-Field { name: "containerResource", description: "", shape: Shape::One, value: Value::Message(&M368), is_required: false, merging: &PLAIN },
-Field { name: "external", description: "", shape: Shape::One, value: Value::Message(&M371), is_required: false, merging: &PLAIN },
-Field { name: "object", description: "", shape: Shape::One, value: Value::Message(&M386), is_required: false, merging: &PLAIN },
-Field { name: "pods", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: false, merging: &PLAIN },
-Field { name: "resource", description: "", shape: Shape::One, value: Value::Message(&M390), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricIdentifier { fn schema() -> &'static Message { &M385 } }
+static M386: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricSpec", description: "What to measure, and its target.", atomic: false, fields: &[
+Field { name: "containerResource", description: "", shape: Shape::One, value: Value::Message(&M372), is_required: false, merging: &PLAIN },
+Field { name: "external", description: "", shape: Shape::One, value: Value::Message(&M375), is_required: false, merging: &PLAIN },
+Field { name: "object", description: "", shape: Shape::One, value: Value::Message(&M390), is_required: false, merging: &PLAIN },
+Field { name: "pods", description: "", shape: Shape::One, value: Value::Message(&M392), is_required: false, merging: &PLAIN },
+Field { name: "resource", description: "", shape: Shape::One, value: Value::Message(&M394), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Which of the other fields is set. Bosun measures Resource and ContainerResource.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricSpec { fn schema() -> &'static Message { &M382 } }
-static M383: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricStatus", description: "", atomic: false, fields: &[
-Field { name: "containerResource", description: "", shape: Shape::One, value: Value::Message(&M369), is_required: false, merging: &PLAIN },
-Field { name: "external", description: "", shape: Shape::One, value: Value::Message(&M372), is_required: false, merging: &PLAIN },
-Field { name: "object", description: "", shape: Shape::One, value: Value::Message(&M387), is_required: false, merging: &PLAIN },
-Field { name: "pods", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: false, merging: &PLAIN },
-Field { name: "resource", description: "", shape: Shape::One, value: Value::Message(&M391), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricSpec { fn schema() -> &'static Message { &M386 } }
+static M387: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricStatus", description: "", atomic: false, fields: &[
+Field { name: "containerResource", description: "", shape: Shape::One, value: Value::Message(&M373), is_required: false, merging: &PLAIN },
+Field { name: "external", description: "", shape: Shape::One, value: Value::Message(&M376), is_required: false, merging: &PLAIN },
+Field { name: "object", description: "", shape: Shape::One, value: Value::Message(&M391), is_required: false, merging: &PLAIN },
+Field { name: "pods", description: "", shape: Shape::One, value: Value::Message(&M393), is_required: false, merging: &PLAIN },
+Field { name: "resource", description: "", shape: Shape::One, value: Value::Message(&M395), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricStatus { fn schema() -> &'static Message { &M383 } }
-static M384: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricTarget", description: "The level at which the autoscaler keeps a metric.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricStatus { fn schema() -> &'static Message { &M387 } }
+static M388: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricTarget", description: "The level at which the autoscaler keeps a metric.", atomic: false, fields: &[
 Field { name: "averageUtilization", description: "The usage in percent of what the pods request.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "averageValue", description: "The usage for each pod.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Utilization, AverageValue or Value.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricTarget { fn schema() -> &'static Message { &M384 } }
-static M385: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricValueStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricTarget { fn schema() -> &'static Message { &M388 } }
+static M389: Message = Message { name: "io.k8s.api.autoscaling.v2.MetricValueStatus", description: "", atomic: false, fields: &[
 Field { name: "averageUtilization", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "averageValue", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricValueStatus { fn schema() -> &'static Message { &M385 } }
-static M386: Message = Message { name: "io.k8s.api.autoscaling.v2.ObjectMetricSource", description: "A figure about another object. Bosun does not measure it.", atomic: false, fields: &[
-Field { name: "describedObject", description: "", shape: Shape::One, value: Value::Message(&M370), is_required: true, merging: &PLAIN },
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M384), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::MetricValueStatus { fn schema() -> &'static Message { &M389 } }
+static M390: Message = Message { name: "io.k8s.api.autoscaling.v2.ObjectMetricSource", description: "A figure about another object. Bosun does not measure it.", atomic: false, fields: &[
+Field { name: "describedObject", description: "", shape: Shape::One, value: Value::Message(&M374), is_required: true, merging: &PLAIN },
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricSource { fn schema() -> &'static Message { &M386 } }
-static M387: Message = Message { name: "io.k8s.api.autoscaling.v2.ObjectMetricStatus", description: "", atomic: false, fields: &[
-Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
-Field { name: "describedObject", description: "", shape: Shape::One, value: Value::Message(&M370), is_required: true, merging: &PLAIN },
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricSource { fn schema() -> &'static Message { &M390 } }
+static M391: Message = Message { name: "io.k8s.api.autoscaling.v2.ObjectMetricStatus", description: "", atomic: false, fields: &[
+Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: true, merging: &PLAIN },
+Field { name: "describedObject", description: "", shape: Shape::One, value: Value::Message(&M374), is_required: true, merging: &PLAIN },
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricStatus { fn schema() -> &'static Message { &M387 } }
-static M388: Message = Message { name: "io.k8s.api.autoscaling.v2.PodsMetricSource", description: "A figure that each pod publishes. Bosun does not measure it.", atomic: false, fields: &[
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M384), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricStatus { fn schema() -> &'static Message { &M391 } }
+static M392: Message = Message { name: "io.k8s.api.autoscaling.v2.PodsMetricSource", description: "A figure that each pod publishes. Bosun does not measure it.", atomic: false, fields: &[
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricSource { fn schema() -> &'static Message { &M388 } }
-static M389: Message = Message { name: "io.k8s.api.autoscaling.v2.PodsMetricStatus", description: "", atomic: false, fields: &[
-Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
-Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M381), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricSource { fn schema() -> &'static Message { &M392 } }
+static M393: Message = Message { name: "io.k8s.api.autoscaling.v2.PodsMetricStatus", description: "", atomic: false, fields: &[
+Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: true, merging: &PLAIN },
+Field { name: "metric", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricStatus { fn schema() -> &'static Message { &M389 } }
-static M390: Message = Message { name: "io.k8s.api.autoscaling.v2.ResourceMetricSource", description: "The usage of whole pods.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricStatus { fn schema() -> &'static Message { &M393 } }
+static M394: Message = Message { name: "io.k8s.api.autoscaling.v2.ResourceMetricSource", description: "The usage of whole pods.", atomic: false, fields: &[
 Field { name: "name", description: "cpu or memory.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M384), is_required: true, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M388), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricSource { fn schema() -> &'static Message { &M390 } }
-static M391: Message = Message { name: "io.k8s.api.autoscaling.v2.ResourceMetricStatus", description: "", atomic: false, fields: &[
-Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M385), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricSource { fn schema() -> &'static Message { &M394 } }
+static M395: Message = Message { name: "io.k8s.api.autoscaling.v2.ResourceMetricStatus", description: "", atomic: false, fields: &[
+Field { name: "current", description: "", shape: Shape::One, value: Value::Message(&M389), is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricStatus { fn schema() -> &'static Message { &M391 } }
-static M392: Message = Message { name: "io.k8s.api.autoscaling.v2.TimedReplicas", description: "A number of replicas at a time. Bosun's own.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricStatus { fn schema() -> &'static Message { &M395 } }
+static M396: Message = Message { name: "io.k8s.api.autoscaling.v2.TimedReplicas", description: "A number of replicas at a time. Bosun's own.", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "time", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::TimedReplicas { fn schema() -> &'static Message { &M392 } }
-static M393: Message = Message { name: "io.k8s.api.coordination.v1.Lease", description: "Who has something, and for how long.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v2::TimedReplicas { fn schema() -> &'static Message { &M396 } }
+static M397: Message = Message { name: "io.k8s.api.coordination.v1.Lease", description: "Who has something, and for how long.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The holder and its time.", shape: Shape::One, value: Value::Message(&M395), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The holder and its time.", shape: Shape::One, value: Value::Message(&M399), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::Lease { fn schema() -> &'static Message { &M393 } }
-static M394: Message = Message { name: "io.k8s.api.coordination.v1.LeaseList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M393), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::Lease { fn schema() -> &'static Message { &M397 } }
+static M398: Message = Message { name: "io.k8s.api.coordination.v1.LeaseList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M397), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseList { fn schema() -> &'static Message { &M394 } }
-static M395: Message = Message { name: "io.k8s.api.coordination.v1.LeaseSpec", description: "Who has something, and for how long.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseList { fn schema() -> &'static Message { &M398 } }
+static M399: Message = Message { name: "io.k8s.api.coordination.v1.LeaseSpec", description: "Who has something, and for how long.", atomic: false, fields: &[
 Field { name: "acquireTime", description: "Since when.", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 Field { name: "holderIdentity", description: "Who has it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "leaseDurationSeconds", description: "How long after renewTime others have to wait.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2882,8 +2937,8 @@ Field { name: "preferredHolder", description: "", shape: Shape::One, value: Valu
 Field { name: "renewTime", description: "When the holder last said that it goes on.", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 Field { name: "strategy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseSpec { fn schema() -> &'static Message { &M395 } }
-static M396: Message = Message { name: "io.k8s.api.custom.v1.CustomObject", description: "An object of any custom kind. Its Kubernetes JSON is the manifest: the fields of `content` stand beside the metadata.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseSpec { fn schema() -> &'static Message { &M399 } }
+static M400: Message = Message { name: "io.k8s.api.custom.v1.CustomObject", description: "An object of any custom kind. Its Kubernetes JSON is the manifest: the fields of `content` stand beside the metadata.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "Group and version: example.com/v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "content", description: "A JSON object with all fields except apiVersion, kind, metadata and status: {\"spec\":{\"size\":3}}. Empty if there are none.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
 Field { name: "definitionGeneration", description: "The generation of the definition whose schema has pruned the object and filled in its defaults. The server sets it.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
@@ -2892,251 +2947,251 @@ Field { name: "metadata", description: "Name, namespace, labels, owners and fina
 Field { name: "plural", description: "As in roles and quotas: widgets. The server sets it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "The value of the field status, in JSON. Empty if there is none.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::custom::v1::CustomObject { fn schema() -> &'static Message { &M396 } }
-static M397: Message = Message { name: "io.k8s.api.discovery.v1.Endpoint", description: "One backend of a Service.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::custom::v1::CustomObject { fn schema() -> &'static Message { &M400 } }
+static M401: Message = Message { name: "io.k8s.api.discovery.v1.Endpoint", description: "One backend of a Service.", atomic: false, fields: &[
 Field { name: "addresses", description: "Only the first address is used.", shape: Shape::List, value: Value::Text, is_required: true, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
-Field { name: "conditions", description: "Whether it gets connections.", shape: Shape::One, value: Value::Message(&M398), is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "Whether it gets connections.", shape: Shape::One, value: Value::Message(&M402), is_required: false, merging: &PLAIN },
 Field { name: "deprecatedTopology", description: "Dropped when it is written.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "hints", description: "Which clients should prefer it. Nodes ignore hints.", shape: Shape::One, value: Value::Message(&M399), is_required: false, merging: &PLAIN },
+Field { name: "hints", description: "Which clients should prefer it. Nodes ignore hints.", shape: Shape::One, value: Value::Message(&M403), is_required: false, merging: &PLAIN },
 Field { name: "hostname", description: "Its name in DNS, below the name of a headless Service.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "nodeName", description: "The node that it runs on.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "targetRef", description: "The pod that has the address.", shape: Shape::One, value: Value::Message(&M157), is_required: false, merging: &PLAIN },
 Field { name: "zone", description: "The zone of that node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::Endpoint { fn schema() -> &'static Message { &M397 } }
-static M398: Message = Message { name: "io.k8s.api.discovery.v1.EndpointConditions", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::Endpoint { fn schema() -> &'static Message { &M401 } }
+static M402: Message = Message { name: "io.k8s.api.discovery.v1.EndpointConditions", description: "", atomic: false, fields: &[
 Field { name: "ready", description: "The backend gets new connections. Absent means true.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "serving", description: "The backend can answer, even if it is terminating. Absent means true.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "terminating", description: "Its pod is being deleted. Absent means false.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointConditions { fn schema() -> &'static Message { &M398 } }
-static M399: Message = Message { name: "io.k8s.api.discovery.v1.EndpointHints", description: "", atomic: false, fields: &[
-Field { name: "forNodes", description: "", shape: Shape::List, value: Value::Message(&M403), is_required: false, merging: &PLAIN },
-Field { name: "forZones", description: "", shape: Shape::List, value: Value::Message(&M404), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointConditions { fn schema() -> &'static Message { &M402 } }
+static M403: Message = Message { name: "io.k8s.api.discovery.v1.EndpointHints", description: "", atomic: false, fields: &[
+Field { name: "forNodes", description: "", shape: Shape::List, value: Value::Message(&M407), is_required: false, merging: &PLAIN },
+Field { name: "forZones", description: "", shape: Shape::List, value: Value::Message(&M408), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointHints { fn schema() -> &'static Message { &M399 } }
-static M400: Message = Message { name: "io.k8s.api.discovery.v1.EndpointPort", description: "A port on which all backends of a slice listen.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointHints { fn schema() -> &'static Message { &M403 } }
+static M404: Message = Message { name: "io.k8s.api.discovery.v1.EndpointPort", description: "A port on which all backends of a slice listen.", atomic: true, fields: &[
 Field { name: "appProtocol", description: "What is spoken on the port, as a hint for proxies.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the Service's port that leads here.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "protocol", description: "TCP, UDP or SCTP. The default is TCP.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointPort { fn schema() -> &'static Message { &M400 } }
-static M401: Message = Message { name: "io.k8s.api.discovery.v1.EndpointSlice", description: "Some backends of the Service that the label kubernetes.io/service-name names.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointPort { fn schema() -> &'static Message { &M404 } }
+static M405: Message = Message { name: "io.k8s.api.discovery.v1.EndpointSlice", description: "Some backends of the Service that the label kubernetes.io/service-name names.", atomic: false, fields: &[
 Field { name: "addressType", description: "IPv4, IPv6 or FQDN. Nodes use only IPv4.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "endpoints", description: "At most 1000 backends.", shape: Shape::List, value: Value::Message(&M397), is_required: false, merging: &PLAIN },
+Field { name: "endpoints", description: "At most 1000 backends.", shape: Shape::List, value: Value::Message(&M401), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "ports", description: "The ports on which they listen.", shape: Shape::List, value: Value::Message(&M400), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "The ports on which they listen.", shape: Shape::List, value: Value::Message(&M404), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointSlice { fn schema() -> &'static Message { &M401 } }
-static M402: Message = Message { name: "io.k8s.api.discovery.v1.EndpointSliceList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M401), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointSlice { fn schema() -> &'static Message { &M405 } }
+static M406: Message = Message { name: "io.k8s.api.discovery.v1.EndpointSliceList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M405), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointSliceList { fn schema() -> &'static Message { &M402 } }
-static M403: Message = Message { name: "io.k8s.api.discovery.v1.ForNode", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::EndpointSliceList { fn schema() -> &'static Message { &M406 } }
+static M407: Message = Message { name: "io.k8s.api.discovery.v1.ForNode", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::ForNode { fn schema() -> &'static Message { &M403 } }
-static M404: Message = Message { name: "io.k8s.api.discovery.v1.ForZone", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::ForNode { fn schema() -> &'static Message { &M407 } }
+static M408: Message = Message { name: "io.k8s.api.discovery.v1.ForZone", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::ForZone { fn schema() -> &'static Message { &M404 } }
-static M405: Message = Message { name: "io.k8s.api.networking.v1.HTTPIngressPath", description: "Where the requests for a path go.", atomic: false, fields: &[
-Field { name: "backend", description: "", shape: Shape::One, value: Value::Message(&M409), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::discovery::v1::ForZone { fn schema() -> &'static Message { &M408 } }
+static M409: Message = Message { name: "io.k8s.api.networking.v1.HTTPIngressPath", description: "Where the requests for a path go.", atomic: false, fields: &[
+Field { name: "backend", description: "", shape: Shape::One, value: Value::Message(&M413), is_required: true, merging: &PLAIN },
 Field { name: "path", description: "Starts with a slash.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "pathType", description: "How the path is compared: Exact, Prefix or ImplementationSpecific.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::HttpIngressPath { fn schema() -> &'static Message { &M405 } }
-static M406: Message = Message { name: "io.k8s.api.networking.v1.HTTPIngressRuleValue", description: "", atomic: false, fields: &[
-Field { name: "paths", description: "", shape: Shape::List, value: Value::Message(&M405), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::HttpIngressPath { fn schema() -> &'static Message { &M409 } }
+static M410: Message = Message { name: "io.k8s.api.networking.v1.HTTPIngressRuleValue", description: "", atomic: false, fields: &[
+Field { name: "paths", description: "", shape: Shape::List, value: Value::Message(&M409), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::HttpIngressRuleValue { fn schema() -> &'static Message { &M406 } }
-static M407: Message = Message { name: "io.k8s.api.networking.v1.IPBlock", description: "A range of addresses.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::HttpIngressRuleValue { fn schema() -> &'static Message { &M410 } }
+static M411: Message = Message { name: "io.k8s.api.networking.v1.IPBlock", description: "A range of addresses.", atomic: false, fields: &[
 Field { name: "cidr", description: "Such as 192.0.2.0/24.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "except", description: "Smaller ranges in it that do not count.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IpBlock { fn schema() -> &'static Message { &M407 } }
-static M408: Message = Message { name: "io.k8s.api.networking.v1.Ingress", description: "Routes for HTTP requests from outside to Services. They take effect through an ingress controller that you run.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IpBlock { fn schema() -> &'static Message { &M411 } }
+static M412: Message = Message { name: "io.k8s.api.networking.v1.Ingress", description: "Routes for HTTP requests from outside to Services. They take effect through an ingress controller that you run.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The routes.", shape: Shape::One, value: Value::Message(&M421), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Where the ingress controller listens.", shape: Shape::One, value: Value::Message(&M422), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The routes.", shape: Shape::One, value: Value::Message(&M425), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Where the ingress controller listens.", shape: Shape::One, value: Value::Message(&M426), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::Ingress { fn schema() -> &'static Message { &M408 } }
-static M409: Message = Message { name: "io.k8s.api.networking.v1.IngressBackend", description: "Where requests go. Exactly one field is set.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::Ingress { fn schema() -> &'static Message { &M412 } }
+static M413: Message = Message { name: "io.k8s.api.networking.v1.IngressBackend", description: "Where requests go. Exactly one field is set.", atomic: false, fields: &[
 Field { name: "resource", description: "An object that the ingress controller knows.", shape: Shape::One, value: Value::Message(&M253), is_required: false, merging: &PLAIN },
-Field { name: "service", description: "", shape: Shape::One, value: Value::Message(&M420), is_required: false, merging: &PLAIN },
+Field { name: "service", description: "", shape: Shape::One, value: Value::Message(&M424), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressBackend { fn schema() -> &'static Message { &M409 } }
-static M410: Message = Message { name: "io.k8s.api.networking.v1.IngressClass", description: "A name by which Ingresses choose their controller. With the annotation ingressclass.kubernetes.io/is-default-class: \"true\", new Ingresses without a class get this one.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressBackend { fn schema() -> &'static Message { &M413 } }
+static M414: Message = Message { name: "io.k8s.api.networking.v1.IngressClass", description: "A name by which Ingresses choose their controller. With the annotation ingressclass.kubernetes.io/is-default-class: \"true\", new Ingresses without a class get this one.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The controller and its settings.", shape: Shape::One, value: Value::Message(&M413), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The controller and its settings.", shape: Shape::One, value: Value::Message(&M417), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClass { fn schema() -> &'static Message { &M410 } }
-static M411: Message = Message { name: "io.k8s.api.networking.v1.IngressClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M410), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClass { fn schema() -> &'static Message { &M414 } }
+static M415: Message = Message { name: "io.k8s.api.networking.v1.IngressClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M414), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassList { fn schema() -> &'static Message { &M411 } }
-static M412: Message = Message { name: "io.k8s.api.networking.v1.IngressClassParametersReference", description: "An object with settings for an ingress controller.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassList { fn schema() -> &'static Message { &M415 } }
+static M416: Message = Message { name: "io.k8s.api.networking.v1.IngressClassParametersReference", description: "An object with settings for an ingress controller.", atomic: false, fields: &[
 Field { name: "apiGroup", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "Only with the scope Namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scope", description: "Cluster (the default) or Namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassParametersReference { fn schema() -> &'static Message { &M412 } }
-static M413: Message = Message { name: "io.k8s.api.networking.v1.IngressClassSpec", description: "The controller of an IngressClass.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassParametersReference { fn schema() -> &'static Message { &M416 } }
+static M417: Message = Message { name: "io.k8s.api.networking.v1.IngressClassSpec", description: "The controller of an IngressClass.", atomic: false, fields: &[
 Field { name: "controller", description: "Such as traefik.io/ingress-controller. It cannot be changed.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "parameters", description: "An object with settings for the controller.", shape: Shape::One, value: Value::Message(&M412), is_required: false, merging: &PLAIN },
+Field { name: "parameters", description: "An object with settings for the controller.", shape: Shape::One, value: Value::Message(&M416), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassSpec { fn schema() -> &'static Message { &M413 } }
-static M414: Message = Message { name: "io.k8s.api.networking.v1.IngressList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M408), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressClassSpec { fn schema() -> &'static Message { &M417 } }
+static M418: Message = Message { name: "io.k8s.api.networking.v1.IngressList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M412), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressList { fn schema() -> &'static Message { &M414 } }
-static M415: Message = Message { name: "io.k8s.api.networking.v1.IngressLoadBalancerIngress", description: "An address at which clients reach an Ingress.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressList { fn schema() -> &'static Message { &M418 } }
+static M419: Message = Message { name: "io.k8s.api.networking.v1.IngressLoadBalancerIngress", description: "An address at which clients reach an Ingress.", atomic: false, fields: &[
 Field { name: "hostname", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "ip", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M417), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M421), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerIngress { fn schema() -> &'static Message { &M415 } }
-static M416: Message = Message { name: "io.k8s.api.networking.v1.IngressLoadBalancerStatus", description: "", atomic: false, fields: &[
-Field { name: "ingress", description: "", shape: Shape::List, value: Value::Message(&M415), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerIngress { fn schema() -> &'static Message { &M419 } }
+static M420: Message = Message { name: "io.k8s.api.networking.v1.IngressLoadBalancerStatus", description: "", atomic: false, fields: &[
+Field { name: "ingress", description: "", shape: Shape::List, value: Value::Message(&M419), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerStatus { fn schema() -> &'static Message { &M416 } }
-static M417: Message = Message { name: "io.k8s.api.networking.v1.IngressPortStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerStatus { fn schema() -> &'static Message { &M420 } }
+static M421: Message = Message { name: "io.k8s.api.networking.v1.IngressPortStatus", description: "", atomic: false, fields: &[
 Field { name: "error", description: "Why the port does not work.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "protocol", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressPortStatus { fn schema() -> &'static Message { &M417 } }
-static M418: Message = Message { name: "io.k8s.api.networking.v1.IngressRule", description: "The routes for one host.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressPortStatus { fn schema() -> &'static Message { &M421 } }
+static M422: Message = Message { name: "io.k8s.api.networking.v1.IngressRule", description: "The routes for one host.", atomic: false, fields: &[
 Field { name: "host", description: "A DNS name, whose first label may be *. The default is every host.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "http", description: "The paths, each with its backend.", shape: Shape::One, value: Value::Message(&M406), is_required: false, merging: &PLAIN },
+Field { name: "http", description: "The paths, each with its backend.", shape: Shape::One, value: Value::Message(&M410), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressRule { fn schema() -> &'static Message { &M418 } }
-static M419: Message = Message { name: "io.k8s.api.networking.v1.IngressRuleValue", description: "", atomic: false, fields: &[
-Field { name: "http", description: "The paths, each with its backend.", shape: Shape::One, value: Value::Message(&M406), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressRule { fn schema() -> &'static Message { &M422 } }
+static M423: Message = Message { name: "io.k8s.api.networking.v1.IngressRuleValue", description: "", atomic: false, fields: &[
+Field { name: "http", description: "The paths, each with its backend.", shape: Shape::One, value: Value::Message(&M410), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressRuleValue { fn schema() -> &'static Message { &M419 } }
-static M420: Message = Message { name: "io.k8s.api.networking.v1.IngressServiceBackend", description: "A port of a Service in the namespace of the Ingress.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressRuleValue { fn schema() -> &'static Message { &M423 } }
+static M424: Message = Message { name: "io.k8s.api.networking.v1.IngressServiceBackend", description: "A port of a Service in the namespace of the Ingress.", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "port", description: "", shape: Shape::One, value: Value::Message(&M431), is_required: false, merging: &PLAIN },
+Field { name: "port", description: "", shape: Shape::One, value: Value::Message(&M435), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressServiceBackend { fn schema() -> &'static Message { &M420 } }
-static M421: Message = Message { name: "io.k8s.api.networking.v1.IngressSpec", description: "The routes of an Ingress.", atomic: false, fields: &[
-Field { name: "defaultBackend", description: "Gets the requests that match no rule.", shape: Shape::One, value: Value::Message(&M409), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressServiceBackend { fn schema() -> &'static Message { &M424 } }
+static M425: Message = Message { name: "io.k8s.api.networking.v1.IngressSpec", description: "The routes of an Ingress.", atomic: false, fields: &[
+Field { name: "defaultBackend", description: "Gets the requests that match no rule.", shape: Shape::One, value: Value::Message(&M413), is_required: false, merging: &PLAIN },
 Field { name: "ingressClassName", description: "The IngressClass whose controller serves the Ingress.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "The routes, by host.", shape: Shape::List, value: Value::Message(&M418), is_required: false, merging: &PLAIN },
-Field { name: "tls", description: "Certificates for HTTPS.", shape: Shape::List, value: Value::Message(&M423), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "The routes, by host.", shape: Shape::List, value: Value::Message(&M422), is_required: false, merging: &PLAIN },
+Field { name: "tls", description: "Certificates for HTTPS.", shape: Shape::List, value: Value::Message(&M427), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressSpec { fn schema() -> &'static Message { &M421 } }
-static M422: Message = Message { name: "io.k8s.api.networking.v1.IngressStatus", description: "What the ingress controller reports.", atomic: false, fields: &[
-Field { name: "loadBalancer", description: "Where clients reach the Ingress.", shape: Shape::One, value: Value::Message(&M416), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressSpec { fn schema() -> &'static Message { &M425 } }
+static M426: Message = Message { name: "io.k8s.api.networking.v1.IngressStatus", description: "What the ingress controller reports.", atomic: false, fields: &[
+Field { name: "loadBalancer", description: "Where clients reach the Ingress.", shape: Shape::One, value: Value::Message(&M420), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressStatus { fn schema() -> &'static Message { &M422 } }
-static M423: Message = Message { name: "io.k8s.api.networking.v1.IngressTLS", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressStatus { fn schema() -> &'static Message { &M426 } }
+static M427: Message = Message { name: "io.k8s.api.networking.v1.IngressTLS", description: "", atomic: false, fields: &[
 Field { name: "hosts", description: "The names in the certificate.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "The Secret with the certificate and its key.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressTls { fn schema() -> &'static Message { &M423 } }
-static M424: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicy", description: "Restricts the connections of pods. A pod that policies select has only the connections that one of them allows.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::IngressTls { fn schema() -> &'static Message { &M427 } }
+static M428: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicy", description: "Restricts the connections of pods. A pod that policies select has only the connections that one of them allows.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and which connections.", shape: Shape::One, value: Value::Message(&M430), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and which connections.", shape: Shape::One, value: Value::Message(&M434), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicy { fn schema() -> &'static Message { &M424 } }
-static M425: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyEgressRule", description: "Allows outgoing connections that match both lists. An empty list matches everything.", atomic: false, fields: &[
-Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M429), is_required: false, merging: &PLAIN },
-Field { name: "to", description: "", shape: Shape::List, value: Value::Message(&M428), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicy { fn schema() -> &'static Message { &M428 } }
+static M429: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyEgressRule", description: "Allows outgoing connections that match both lists. An empty list matches everything.", atomic: false, fields: &[
+Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M433), is_required: false, merging: &PLAIN },
+Field { name: "to", description: "", shape: Shape::List, value: Value::Message(&M432), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyEgressRule { fn schema() -> &'static Message { &M425 } }
-static M426: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyIngressRule", description: "Allows incoming connections that match both lists. An empty list matches everything.", atomic: false, fields: &[
-Field { name: "from", description: "", shape: Shape::List, value: Value::Message(&M428), is_required: false, merging: &PLAIN },
-Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M429), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyEgressRule { fn schema() -> &'static Message { &M429 } }
+static M430: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyIngressRule", description: "Allows incoming connections that match both lists. An empty list matches everything.", atomic: false, fields: &[
+Field { name: "from", description: "", shape: Shape::List, value: Value::Message(&M432), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M433), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyIngressRule { fn schema() -> &'static Message { &M426 } }
-static M427: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M424), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyIngressRule { fn schema() -> &'static Message { &M430 } }
+static M431: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M428), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyList { fn schema() -> &'static Message { &M427 } }
-static M428: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyPeer", description: "The other end of a connection: pods or addresses.", atomic: false, fields: &[
-Field { name: "ipBlock", description: "Not together with a selector.", shape: Shape::One, value: Value::Message(&M407), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyList { fn schema() -> &'static Message { &M431 } }
+static M432: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyPeer", description: "The other end of a connection: pods or addresses.", atomic: false, fields: &[
+Field { name: "ipBlock", description: "Not together with a selector.", shape: Shape::One, value: Value::Message(&M411), is_required: false, merging: &PLAIN },
 Field { name: "namespaceSelector", description: "The default is the namespace of the policy.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "podSelector", description: "The default is all pods of the selected namespaces.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPeer { fn schema() -> &'static Message { &M428 } }
-static M429: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyPort", description: "Destination ports.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPeer { fn schema() -> &'static Message { &M432 } }
+static M433: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicyPort", description: "Destination ports.", atomic: false, fields: &[
 Field { name: "endPort", description: "The last port of a range that starts at port.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "A number, or the name of a container's port. The default is all ports.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "protocol", description: "TCP, UDP or SCTP. The default is TCP.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPort { fn schema() -> &'static Message { &M429 } }
-static M430: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicySpec", description: "The pods of a NetworkPolicy, and their connections.", atomic: false, fields: &[
-Field { name: "egress", description: "The outgoing connections that are allowed.", shape: Shape::List, value: Value::Message(&M425), is_required: false, merging: &PLAIN },
-Field { name: "ingress", description: "The incoming connections that are allowed.", shape: Shape::List, value: Value::Message(&M426), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPort { fn schema() -> &'static Message { &M433 } }
+static M434: Message = Message { name: "io.k8s.api.networking.v1.NetworkPolicySpec", description: "The pods of a NetworkPolicy, and their connections.", atomic: false, fields: &[
+Field { name: "egress", description: "The outgoing connections that are allowed.", shape: Shape::List, value: Value::Message(&M429), is_required: false, merging: &PLAIN },
+Field { name: "ingress", description: "The incoming connections that are allowed.", shape: Shape::List, value: Value::Message(&M430), is_required: false, merging: &PLAIN },
 Field { name: "podSelector", description: "The pods that are restricted. An empty selector means all pods of the namespace.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "policyTypes", description: "The directions that are restricted. The default is Ingress, and also Egress if there are rules for it.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicySpec { fn schema() -> &'static Message { &M430 } }
-static M431: Message = Message { name: "io.k8s.api.networking.v1.ServiceBackendPort", description: "A port of a Service. Exactly one field is set.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::NetworkPolicySpec { fn schema() -> &'static Message { &M434 } }
+static M435: Message = Message { name: "io.k8s.api.networking.v1.ServiceBackendPort", description: "A port of a Service. Exactly one field is set.", atomic: true, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "number", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::ServiceBackendPort { fn schema() -> &'static Message { &M431 } }
-static M432: Message = Message { name: "io.k8s.api.node.v1.Overhead", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::networking::v1::ServiceBackendPort { fn schema() -> &'static Message { &M435 } }
+static M436: Message = Message { name: "io.k8s.api.node.v1.Overhead", description: "", atomic: false, fields: &[
 Field { name: "podFixed", description: "Added to the requests of each pod, for the scheduler and for quotas.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::Overhead { fn schema() -> &'static Message { &M432 } }
-static M433: Message = Message { name: "io.k8s.api.node.v1.RuntimeClass", description: "Settings for the pods that name it in spec.runtimeClassName.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::Overhead { fn schema() -> &'static Message { &M436 } }
+static M437: Message = Message { name: "io.k8s.api.node.v1.RuntimeClass", description: "Settings for the pods that name it in spec.runtimeClassName.", atomic: false, fields: &[
 Field { name: "handler", description: "The name of a container runtime. It cannot be changed. Bosun's nodes run these pods like all others.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "overhead", description: "What a pod costs beyond its containers.", shape: Shape::One, value: Value::Message(&M432), is_required: false, merging: &PLAIN },
-Field { name: "scheduling", description: "The nodes on which the pods run.", shape: Shape::One, value: Value::Message(&M435), is_required: false, merging: &PLAIN },
+Field { name: "overhead", description: "What a pod costs beyond its containers.", shape: Shape::One, value: Value::Message(&M436), is_required: false, merging: &PLAIN },
+Field { name: "scheduling", description: "The nodes on which the pods run.", shape: Shape::One, value: Value::Message(&M439), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::RuntimeClass { fn schema() -> &'static Message { &M433 } }
-static M434: Message = Message { name: "io.k8s.api.node.v1.RuntimeClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M433), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::RuntimeClass { fn schema() -> &'static Message { &M437 } }
+static M438: Message = Message { name: "io.k8s.api.node.v1.RuntimeClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M437), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::RuntimeClassList { fn schema() -> &'static Message { &M434 } }
-static M435: Message = Message { name: "io.k8s.api.node.v1.Scheduling", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::RuntimeClassList { fn schema() -> &'static Message { &M438 } }
+static M439: Message = Message { name: "io.k8s.api.node.v1.Scheduling", description: "", atomic: false, fields: &[
 Field { name: "nodeSelector", description: "Added to the nodeSelector of each pod. A pod with another value for one of the keys is refused.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: true, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "tolerations", description: "Added to the tolerations of each pod.", shape: Shape::List, value: Value::Message(&M249), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::Scheduling { fn schema() -> &'static Message { &M435 } }
-static M436: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed, a rollout hangs or a workload is down, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about nodes and servers.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::Scheduling { fn schema() -> &'static Message { &M439 } }
+static M440: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed, a rollout hangs or a workload is down, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about nodes and servers.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Where the messages go: to an address in a Secret, or to a program that a Job runs.", shape: Shape::One, value: Value::Message(&M438), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "The known problems, and whether messages arrive. Set by the system.", shape: Shape::One, value: Value::Message(&M439), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Where the messages go: to an address in a Secret, or to a program that a Job runs.", shape: Shape::One, value: Value::Message(&M442), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "The known problems, and whether messages arrive. Set by the system.", shape: Shape::One, value: Value::Message(&M443), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Notification { fn schema() -> &'static Message { &M436 } }
-static M437: Message = Message { name: "io.k8s.api.notifications.v1.NotificationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M436), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Notification { fn schema() -> &'static Message { &M440 } }
+static M441: Message = Message { name: "io.k8s.api.notifications.v1.NotificationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M440), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationList { fn schema() -> &'static Message { &M437 } }
-static M438: Message = Message { name: "io.k8s.api.notifications.v1.NotificationSpec", description: "Where the messages of a Notification go. Set either secretName or cronJobName.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationList { fn schema() -> &'static Message { &M441 } }
+static M442: Message = Message { name: "io.k8s.api.notifications.v1.NotificationSpec", description: "Where the messages of a Notification go. Set either secretName or cronJobName.", atomic: false, fields: &[
 Field { name: "cronJobName", description: "A CronJob in the same namespace, mostly a suspended one. Each message starts a Job from its template. The variables BOSUN_TITLE and BOSUN_MESSAGE of its containers have the text.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "format", description: "The form of the messages: Alertmanager, Slack, Teams, Text or Webhook. If it is not set, the address decides.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "includeOutput", description: "Whether a message about a run that has failed or hangs quotes its last line of output. The status then has that line, too.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "A Secret in the same namespace. A server posts each message to the address under its key url. If it has a key authorization, the server sends that as the header Authorization.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationSpec { fn schema() -> &'static Message { &M438 } }
-static M439: Message = Message { name: "io.k8s.api.notifications.v1.NotificationStatus", description: "What a Notification has told or is about to tell.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationSpec { fn schema() -> &'static Message { &M442 } }
+static M443: Message = Message { name: "io.k8s.api.notifications.v1.NotificationStatus", description: "What a Notification has told or is about to tell.", atomic: false, fields: &[
 Field { name: "greetedGeneration", description: "The generation of the spec for which a first message was sent.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "lastError", description: "Why the last message could not be sent. Empty if it was sent.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "lastMessageTime", description: "When the last message was sent.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedTime", description: "When the list of problems last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedVersion", description: "The resourceVersion up to which changes in the cluster are taken into account.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "omittedProblems", description: "How many problems were left out of the list since the last message, because it was full.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50 failures and 50 outages, besides the problems of servers and one entry that counts further outages. In its first minute, an outage has neither untoldSince nor toldTime.", shape: Shape::List, value: Value::Message(&M440), is_required: false, merging: &PLAIN },
+Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50 failures and 50 outages, besides the problems of servers and one entry that counts further outages. In its first minute, an outage has neither untoldSince nor toldTime.", shape: Shape::List, value: Value::Message(&M444), is_required: false, merging: &PLAIN },
 Field { name: "recentMessages", description: "How many messages were sent shortly after one another. The more there were, the later the next one comes.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M439 } }
-static M440: Message = Message { name: "io.k8s.api.notifications.v1.Problem", description: "Something that is wrong.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M443 } }
+static M444: Message = Message { name: "io.k8s.api.notifications.v1.Problem", description: "Something that is wrong.", atomic: false, fields: &[
 Field { name: "count", description: "How often it has happened.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deleted", description: "The outage has ended because the object was deleted.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "endTime", description: "Since when all is well again.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -3152,31 +3207,31 @@ Field { name: "startTime", description: "When the problem began.", shape: Shape:
 Field { name: "toldTime", description: "When it was last told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "untoldSince", description: "Since when there is something to tell about it. Absent if all of it has been told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Problem { fn schema() -> &'static Message { &M440 } }
-static M441: Message = Message { name: "io.k8s.api.policy.v1.Eviction", description: "A request to delete a pod that its disruption budgets may refuse.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Problem { fn schema() -> &'static Message { &M444 } }
+static M445: Message = Message { name: "io.k8s.api.policy.v1.Eviction", description: "A request to delete a pod that its disruption budgets may refuse.", atomic: false, fields: &[
 Field { name: "deleteOptions", description: "", shape: Shape::One, value: Value::Message(&M1), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::Eviction { fn schema() -> &'static Message { &M441 } }
-static M442: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudget", description: "How many pods must go on running while others are evicted.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::Eviction { fn schema() -> &'static Message { &M445 } }
+static M446: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudget", description: "How many pods must go on running while others are evicted.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M444), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many may be evicted now.", shape: Shape::One, value: Value::Message(&M445), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M448), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many may be evicted now.", shape: Shape::One, value: Value::Message(&M449), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudget { fn schema() -> &'static Message { &M442 } }
-static M443: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M442), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudget { fn schema() -> &'static Message { &M446 } }
+static M447: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M446), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetList { fn schema() -> &'static Message { &M443 } }
-static M444: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetSpec", description: "Which pods a budget looks after, and how many must run.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetList { fn schema() -> &'static Message { &M447 } }
+static M448: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetSpec", description: "Which pods a budget looks after, and how many must run.", atomic: false, fields: &[
 Field { name: "maxUnavailable", description: "How many pods may be missing, as a number or a share such as 50%.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "minAvailable", description: "How many pods must go on running, as a number or a share such as 50%.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "replace", default: "" } },
 Field { name: "unhealthyPodEvictionPolicy", description: "Whether pods that are not ready can always be evicted: IfHealthyBudget or AlwaysAllow.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetSpec { fn schema() -> &'static Message { &M444 } }
-static M445: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetStatus", description: "How many pods of a budget may be evicted.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetSpec { fn schema() -> &'static Message { &M448 } }
+static M449: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetStatus", description: "How many pods of a budget may be evicted.", atomic: false, fields: &[
 Field { name: "conditions", description: "Whether evictions are possible.", shape: Shape::List, value: Value::Message(&M0), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "currentHealthy", description: "How many run.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredHealthy", description: "How many must run.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
@@ -3185,99 +3240,99 @@ Field { name: "disruptionsAllowed", description: "How many may be evicted now.",
 Field { name: "expectedPods", description: "How many there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetStatus { fn schema() -> &'static Message { &M445 } }
-static M446: Message = Message { name: "io.k8s.api.rbac.v1.Role", description: "Rules that say what somebody may do in one namespace. A RoleBinding gives them to people, groups and ServiceAccounts.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetStatus { fn schema() -> &'static Message { &M449 } }
+static M450: Message = Message { name: "io.k8s.api.rbac.v1.Role", description: "Rules that say what somebody may do in one namespace. A RoleBinding gives them to people, groups and ServiceAccounts.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M451), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M455), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Role { fn schema() -> &'static Message { &M446 } }
-static M447: Message = Message { name: "io.k8s.api.rbac.v1.RoleList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M446), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Role { fn schema() -> &'static Message { &M450 } }
+static M451: Message = Message { name: "io.k8s.api.rbac.v1.RoleList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M450), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleList { fn schema() -> &'static Message { &M447 } }
-static M448: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRole", description: "Rules that say what somebody may do: in all namespaces if a ClusterRoleBinding gives them, in one if a RoleBinding does.", atomic: false, fields: &[
-Field { name: "aggregationRule", description: "Adds the rules of other ClusterRoles.", shape: Shape::One, value: Value::Message(&M450), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleList { fn schema() -> &'static Message { &M451 } }
+static M452: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRole", description: "Rules that say what somebody may do: in all namespaces if a ClusterRoleBinding gives them, in one if a RoleBinding does.", atomic: false, fields: &[
+Field { name: "aggregationRule", description: "Adds the rules of other ClusterRoles.", shape: Shape::One, value: Value::Message(&M454), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M451), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M455), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRole { fn schema() -> &'static Message { &M448 } }
-static M449: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M448), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRole { fn schema() -> &'static Message { &M452 } }
+static M453: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M452), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleList { fn schema() -> &'static Message { &M449 } }
-static M450: Message = Message { name: "io.k8s.api.rbac.v1.AggregationRule", description: "Which other ClusterRoles a ClusterRole includes.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleList { fn schema() -> &'static Message { &M453 } }
+static M454: Message = Message { name: "io.k8s.api.rbac.v1.AggregationRule", description: "Which other ClusterRoles a ClusterRole includes.", atomic: false, fields: &[
 Field { name: "clusterRoleSelectors", description: "Includes the ClusterRoles whose labels match at least one of these.", shape: Shape::List, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::AggregationRule { fn schema() -> &'static Message { &M450 } }
-static M451: Message = Message { name: "io.k8s.api.rbac.v1.PolicyRule", description: "Allows verbs, either on resources or on paths that are no resources.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::AggregationRule { fn schema() -> &'static Message { &M454 } }
+static M455: Message = Message { name: "io.k8s.api.rbac.v1.PolicyRule", description: "Allows verbs, either on resources or on paths that are no resources.", atomic: false, fields: &[
 Field { name: "apiGroups", description: "The API groups of the resources; \"\" for the core group, * for all.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "nonResourceURLs", description: "Paths such as /version, with * as their last letter for all that begin so. Only for ClusterRoles, and only if a ClusterRoleBinding gives them.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "The names of the objects; all, if there are none here. Requests that name no object, such as list and create, need a rule without names.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "Plural names, such as pods. A subresource is named as in pods/log, or */scale for that of all resources; * means all resources with all subresources.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "What is allowed: get, list, watch, create, update, patch, delete, deletecollection; * for everything.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::PolicyRule { fn schema() -> &'static Message { &M451 } }
-static M452: Message = Message { name: "io.k8s.api.rbac.v1.RoleBinding", description: "Gives a Role or a ClusterRole to people, groups and ServiceAccounts, in its own namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::PolicyRule { fn schema() -> &'static Message { &M455 } }
+static M456: Message = Message { name: "io.k8s.api.rbac.v1.RoleBinding", description: "Gives a Role or a ClusterRole to people, groups and ServiceAccounts, in its own namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "roleRef", description: "The Role of this namespace, or the ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M456), is_required: true, merging: &PLAIN },
-Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M457), is_required: false, merging: &PLAIN },
+Field { name: "roleRef", description: "The Role of this namespace, or the ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M460), is_required: true, merging: &PLAIN },
+Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M461), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBinding { fn schema() -> &'static Message { &M452 } }
-static M453: Message = Message { name: "io.k8s.api.rbac.v1.RoleBindingList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M452), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBinding { fn schema() -> &'static Message { &M456 } }
+static M457: Message = Message { name: "io.k8s.api.rbac.v1.RoleBindingList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M456), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBindingList { fn schema() -> &'static Message { &M453 } }
-static M454: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBinding", description: "Gives a ClusterRole to people, groups and ServiceAccounts, in all namespaces.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBindingList { fn schema() -> &'static Message { &M457 } }
+static M458: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBinding", description: "Gives a ClusterRole to people, groups and ServiceAccounts, in all namespaces.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "roleRef", description: "The ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M456), is_required: true, merging: &PLAIN },
-Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M457), is_required: false, merging: &PLAIN },
+Field { name: "roleRef", description: "The ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M460), is_required: true, merging: &PLAIN },
+Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M461), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBinding { fn schema() -> &'static Message { &M454 } }
-static M455: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBindingList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M454), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBinding { fn schema() -> &'static Message { &M458 } }
+static M459: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBindingList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M458), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBindingList { fn schema() -> &'static Message { &M455 } }
-static M456: Message = Message { name: "io.k8s.api.rbac.v1.RoleRef", description: "The role that a binding gives.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBindingList { fn schema() -> &'static Message { &M459 } }
+static M460: Message = Message { name: "io.k8s.api.rbac.v1.RoleRef", description: "The role that a binding gives.", atomic: true, fields: &[
 Field { name: "apiGroup", description: "rbac.authorization.k8s.io, which is the default.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Role or ClusterRole.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "The name of the role.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleRef { fn schema() -> &'static Message { &M456 } }
-static M457: Message = Message { name: "io.k8s.api.rbac.v1.Subject", description: "Somebody who gets a role.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleRef { fn schema() -> &'static Message { &M460 } }
+static M461: Message = Message { name: "io.k8s.api.rbac.v1.Subject", description: "Somebody who gets a role.", atomic: true, fields: &[
 Field { name: "apiGroup", description: "rbac.authorization.k8s.io for a User and a Group, which is the default; empty for a ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "User, Group or ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "The name of the person, group or ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "The namespace of a ServiceAccount. By default, that of the RoleBinding.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Subject { fn schema() -> &'static Message { &M457 } }
-static M458: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClass", description: "How important the pods are that name it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Subject { fn schema() -> &'static Message { &M461 } }
+static M462: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClass", description: "How important the pods are that name it.", atomic: false, fields: &[
 Field { name: "description", description: "When to use it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "globalDefault", description: "Whether it holds for pods that name none.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "preemptionPolicy", description: "Whether such pods may end others to get room: PreemptLowerPriority or Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "The priority: pods with a higher number get room first.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClass { fn schema() -> &'static Message { &M458 } }
-static M459: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M458), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClass { fn schema() -> &'static Message { &M462 } }
+static M463: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M462), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M459 } }
-static M460: Message = Message { name: "io.k8s.api.storage.v1.CSIDriver", description: "Says how the volumes of a CSI driver are attached and mounted.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M463 } }
+static M464: Message = Message { name: "io.k8s.api.storage.v1.CSIDriver", description: "Says how the volumes of a CSI driver are attached and mounted.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What the driver needs and can do.", shape: Shape::One, value: Value::Message(&M462), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "What the driver needs and can do.", shape: Shape::One, value: Value::Message(&M466), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriver { fn schema() -> &'static Message { &M460 } }
-static M461: Message = Message { name: "io.k8s.api.storage.v1.CSIDriverList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M460), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriver { fn schema() -> &'static Message { &M464 } }
+static M465: Message = Message { name: "io.k8s.api.storage.v1.CSIDriverList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M464), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriverList { fn schema() -> &'static Message { &M461 } }
-static M462: Message = Message { name: "io.k8s.api.storage.v1.CSIDriverSpec", description: "What a storage driver needs and can do.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriverList { fn schema() -> &'static Message { &M465 } }
+static M466: Message = Message { name: "io.k8s.api.storage.v1.CSIDriverSpec", description: "What a storage driver needs and can do.", atomic: false, fields: &[
 Field { name: "attachRequired", description: "Whether volumes are attached to a node before they are mounted. It cannot be changed.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "fsGroupPolicy", description: "When files get the pod's fsGroup: ReadWriteOnceWithFSType, File or None.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "nodeAllocatableUpdatePeriodSeconds", description: "How often a node's limit of volumes is read again; at least 10.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
@@ -3287,50 +3342,50 @@ Field { name: "requiresRepublish", description: "Whether mounts are refreshed re
 Field { name: "seLinuxMount", description: "Whether the driver takes an SELinux context as a mount option.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "serviceAccountTokenInSecrets", description: "Whether the driver gets the tokens as secrets.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "storageCapacity", description: "Whether the driver publishes CSIStorageCapacities.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "tokenRequests", description: "The tokens of the pod's ServiceAccount that the driver wants.", shape: Shape::List, value: Value::Message(&M474), is_required: false, merging: &PLAIN },
+Field { name: "tokenRequests", description: "The tokens of the pod's ServiceAccount that the driver wants.", shape: Shape::List, value: Value::Message(&M478), is_required: false, merging: &PLAIN },
 Field { name: "volumeLifecycleModes", description: "Persistent, Ephemeral or both. It cannot be changed.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriverSpec { fn schema() -> &'static Message { &M462 } }
-static M463: Message = Message { name: "io.k8s.api.storage.v1.CSINode", description: "The CSI drivers that have registered on the node of the same name.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiDriverSpec { fn schema() -> &'static Message { &M466 } }
+static M467: Message = Message { name: "io.k8s.api.storage.v1.CSINode", description: "The CSI drivers that have registered on the node of the same name.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The drivers.", shape: Shape::One, value: Value::Message(&M466), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "Bosun neither writes nor reads it.", shape: Shape::One, value: Value::Message(&M467), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The drivers.", shape: Shape::One, value: Value::Message(&M470), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "Bosun neither writes nor reads it.", shape: Shape::One, value: Value::Message(&M471), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNode { fn schema() -> &'static Message { &M463 } }
-static M464: Message = Message { name: "io.k8s.api.storage.v1.CSINodeDriver", description: "A CSI driver on one node.", atomic: false, fields: &[
-Field { name: "allocatable", description: "How many volumes of the driver the node can use at once.", shape: Shape::One, value: Value::Message(&M481), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNode { fn schema() -> &'static Message { &M467 } }
+static M468: Message = Message { name: "io.k8s.api.storage.v1.CSINodeDriver", description: "A CSI driver on one node.", atomic: false, fields: &[
+Field { name: "allocatable", description: "How many volumes of the driver the node can use at once.", shape: Shape::One, value: Value::Message(&M485), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the driver.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "nodeID", description: "What the storage calls the node.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "topologyKeys", description: "The labels of the Node that say which storage it reaches.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeDriver { fn schema() -> &'static Message { &M464 } }
-static M465: Message = Message { name: "io.k8s.api.storage.v1.CSINodeList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M463), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeDriver { fn schema() -> &'static Message { &M468 } }
+static M469: Message = Message { name: "io.k8s.api.storage.v1.CSINodeList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M467), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeList { fn schema() -> &'static Message { &M465 } }
-static M466: Message = Message { name: "io.k8s.api.storage.v1.CSINodeSpec", description: "The CSI drivers of a node.", atomic: false, fields: &[
-Field { name: "drivers", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M464), is_required: true, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeList { fn schema() -> &'static Message { &M469 } }
+static M470: Message = Message { name: "io.k8s.api.storage.v1.CSINodeSpec", description: "The CSI drivers of a node.", atomic: false, fields: &[
+Field { name: "drivers", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M468), is_required: true, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeSpec { fn schema() -> &'static Message { &M466 } }
-static M467: Message = Message { name: "io.k8s.api.storage.v1.CSINodeStatus", description: "What the CSI drivers of a node say about their storage.", atomic: false, fields: &[
-Field { name: "storageHealth", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M472), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeSpec { fn schema() -> &'static Message { &M470 } }
+static M471: Message = Message { name: "io.k8s.api.storage.v1.CSINodeStatus", description: "What the CSI drivers of a node say about their storage.", atomic: false, fields: &[
+Field { name: "storageHealth", description: "One entry for each driver.", shape: Shape::List, value: Value::Message(&M476), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeStatus { fn schema() -> &'static Message { &M467 } }
-static M468: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacity", description: "How much room a storage driver has left. Bosun stores it, but its scheduler does not read it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiNodeStatus { fn schema() -> &'static Message { &M471 } }
+static M472: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacity", description: "How much room a storage driver has left. Bosun stores it, but its scheduler does not read it.", atomic: false, fields: &[
 Field { name: "capacity", description: "The free bytes.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "maximumVolumeSize", description: "The largest volume that fits.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "nodeTopology", description: "The nodes that reach the storage. It cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "storageClassName", description: "The class of the storage. It cannot be changed.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity { fn schema() -> &'static Message { &M468 } }
-static M469: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacityList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M468), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity { fn schema() -> &'static Message { &M472 } }
+static M473: Message = Message { name: "io.k8s.api.storage.v1.CSIStorageCapacityList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M472), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList { fn schema() -> &'static Message { &M469 } }
-static M470: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList { fn schema() -> &'static Message { &M473 } }
+static M474: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
 Field { name: "allowVolumeExpansion", description: "Whether claims may ask for more later.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "allowedTopologies", description: "The nodes on which volumes may be created; all when left out.", shape: Shape::List, value: Value::Message(&M251), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
@@ -3340,18 +3395,18 @@ Field { name: "provisioner", description: "What creates the volumes. bosun.dev/l
 Field { name: "reclaimPolicy", description: "What happens to the data when the claim is deleted: Delete or Retain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeBindingMode", description: "Immediate, or WaitForFirstConsumer to choose the volume together with the node of the first pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M470 } }
-static M471: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M470), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M474 } }
+static M475: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M474), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M471 } }
-static M472: Message = Message { name: "io.k8s.api.storage.v1.StorageHealth", description: "", atomic: false, fields: &[
-Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M473), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M475 } }
+static M476: Message = Message { name: "io.k8s.api.storage.v1.StorageHealth", description: "", atomic: false, fields: &[
+Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M477), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealth { fn schema() -> &'static Message { &M472 } }
-static M473: Message = Message { name: "io.k8s.api.storage.v1.StorageHealthCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealth { fn schema() -> &'static Message { &M476 } }
+static M477: Message = Message { name: "io.k8s.api.storage.v1.StorageHealthCondition", description: "", atomic: false, fields: &[
 Field { name: "accessMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3359,65 +3414,65 @@ Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, 
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "volumeMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealthCondition { fn schema() -> &'static Message { &M473 } }
-static M474: Message = Message { name: "io.k8s.api.storage.v1.TokenRequest", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageHealthCondition { fn schema() -> &'static Message { &M477 } }
+static M478: Message = Message { name: "io.k8s.api.storage.v1.TokenRequest", description: "", atomic: false, fields: &[
 Field { name: "audience", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::TokenRequest { fn schema() -> &'static Message { &M474 } }
-static M475: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachment", description: "Asks a CSI driver to attach a volume to a node. Deleting it asks the driver to detach the volume.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::TokenRequest { fn schema() -> &'static Message { &M478 } }
+static M479: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachment", description: "Asks a CSI driver to attach a volume to a node. Deleting it asks the driver to detach the volume.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The volume and the node. It cannot be changed.", shape: Shape::One, value: Value::Message(&M478), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The driver's answer.", shape: Shape::One, value: Value::Message(&M479), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The volume and the node. It cannot be changed.", shape: Shape::One, value: Value::Message(&M482), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The driver's answer.", shape: Shape::One, value: Value::Message(&M483), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachment { fn schema() -> &'static Message { &M475 } }
-static M476: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M475), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachment { fn schema() -> &'static Message { &M479 } }
+static M480: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M479), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList { fn schema() -> &'static Message { &M476 } }
-static M477: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSource", description: "The volume to attach. Exactly one field is set.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentList { fn schema() -> &'static Message { &M480 } }
+static M481: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSource", description: "The volume to attach. Exactly one field is set.", atomic: false, fields: &[
 Field { name: "inlineVolumeSpec", description: "A volume that has no PersistentVolume.", shape: Shape::One, value: Value::Message(&M168), is_required: false, merging: &PLAIN },
 Field { name: "persistentVolumeName", description: "The name of a PersistentVolume.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSource { fn schema() -> &'static Message { &M477 } }
-static M478: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSpec", description: "Which volume is attached to which node.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSource { fn schema() -> &'static Message { &M481 } }
+static M482: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentSpec", description: "Which volume is attached to which node.", atomic: false, fields: &[
 Field { name: "attacher", description: "The name of the driver.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "nodeName", description: "The node.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "source", description: "The volume.", shape: Shape::One, value: Value::Message(&M477), is_required: true, merging: &PLAIN },
+Field { name: "source", description: "The volume.", shape: Shape::One, value: Value::Message(&M481), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSpec { fn schema() -> &'static Message { &M478 } }
-static M479: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentStatus", description: "What the driver's attacher has done.", atomic: false, fields: &[
-Field { name: "attachError", description: "Why the last attempt to attach failed.", shape: Shape::One, value: Value::Message(&M480), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentSpec { fn schema() -> &'static Message { &M482 } }
+static M483: Message = Message { name: "io.k8s.api.storage.v1.VolumeAttachmentStatus", description: "What the driver's attacher has done.", atomic: false, fields: &[
+Field { name: "attachError", description: "Why the last attempt to attach failed.", shape: Shape::One, value: Value::Message(&M484), is_required: false, merging: &PLAIN },
 Field { name: "attached", description: "Whether the node can mount the volume.", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
 Field { name: "attachmentMetadata", description: "What the driver needs on the node, such as the path of a device.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "detachError", description: "Why the last attempt to detach failed.", shape: Shape::One, value: Value::Message(&M480), is_required: false, merging: &PLAIN },
+Field { name: "detachError", description: "Why the last attempt to detach failed.", shape: Shape::One, value: Value::Message(&M484), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus { fn schema() -> &'static Message { &M479 } }
-static M480: Message = Message { name: "io.k8s.api.storage.v1.VolumeError", description: "A failed call to a CSI driver.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeAttachmentStatus { fn schema() -> &'static Message { &M483 } }
+static M484: Message = Message { name: "io.k8s.api.storage.v1.VolumeError", description: "A failed call to a CSI driver.", atomic: false, fields: &[
 Field { name: "errorCode", description: "The gRPC status code.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "time", description: "When it failed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeError { fn schema() -> &'static Message { &M480 } }
-static M481: Message = Message { name: "io.k8s.api.storage.v1.VolumeNodeResources", description: "A node's limit for the volumes of one driver.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeError { fn schema() -> &'static Message { &M484 } }
+static M485: Message = Message { name: "io.k8s.api.storage.v1.VolumeNodeResources", description: "A node's limit for the volumes of one driver.", atomic: false, fields: &[
 Field { name: "count", description: "The most volumes; unlimited when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeNodeResources { fn schema() -> &'static Message { &M481 } }
-static M482: Message = Message { name: "io.k8s.api.previews.v1.NodeLossReport", description: "The answer to the question what would happen if nodes died.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::VolumeNodeResources { fn schema() -> &'static Message { &M485 } }
+static M486: Message = Message { name: "io.k8s.api.previews.v1.NodeLossReport", description: "The answer to the question what would happen if nodes died.", atomic: false, fields: &[
 Field { name: "checkedNodes", description: "How many nodes were checked before the time was up.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "losses", description: "For named nodes, their one loss. Otherwise the loss of each single node that something would not survive.", shape: Shape::List, value: Value::Message(&M483), is_required: false, merging: &PLAIN },
+Field { name: "losses", description: "For named nodes, their one loss. Otherwise the loss of each single node that something would not survive.", shape: Shape::List, value: Value::Message(&M487), is_required: false, merging: &PLAIN },
 Field { name: "totalNodes", description: "How many there are to check: the named ones, or all that are Ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossReport { fn schema() -> &'static Message { &M482 } }
-static M483: Message = Message { name: "io.k8s.api.previews.v1.NodeLoss", description: "What happens if some nodes die in the same instant, and stay dead.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossReport { fn schema() -> &'static Message { &M486 } }
+static M487: Message = Message { name: "io.k8s.api.previews.v1.NodeLoss", description: "What happens if some nodes die in the same instant, and stay dead.", atomic: false, fields: &[
 Field { name: "assumptions", description: "What the servers cannot know, for people to read.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "effects", description: "What happens to each workload, Service and CronJob that is concerned. Those that do not survive come first.", shape: Shape::List, value: Value::Message(&M484), is_required: false, merging: &PLAIN },
+Field { name: "effects", description: "What happens to each workload, Service and CronJob that is concerned. Those that do not survive come first.", shape: Shape::List, value: Value::Message(&M488), is_required: false, merging: &PLAIN },
 Field { name: "nodes", description: "The nodes.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "omittedEffects", description: "How many further effects the list has no room for.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLoss { fn schema() -> &'static Message { &M483 } }
-static M484: Message = Message { name: "io.k8s.api.previews.v1.NodeLossEffect", description: "What the loss does to one object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLoss { fn schema() -> &'static Message { &M487 } }
+static M488: Message = Message { name: "io.k8s.api.previews.v1.NodeLossEffect", description: "What the loss does to one object.", atomic: false, fields: &[
 Field { name: "kind", description: "Such as Deployment or Service. Pod for a pod without one of Bosun's controllers, and Cluster for the servers.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "lastBackupTime", description: "With WaitsForData: when the claim with the oldest backup was last backed up. Absent if a claim has no backup.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "The details, for people to read.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3428,56 +3483,56 @@ Field { name: "pods", description: "How many of its pods end or are cut off.", s
 Field { name: "seconds", description: "How long after the death its last replacement has a node, or a Service has a backend again. The start of the programs comes on top.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "survives", description: "False if it needs a person, or the node's return.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossEffect { fn schema() -> &'static Message { &M484 } }
-static M485: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::previews::v1::NodeLossEffect { fn schema() -> &'static Message { &M488 } }
+static M489: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M486), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M488), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M490), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M492), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M485 } }
-static M486: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M489 } }
+static M490: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
 Field { name: "audiences", description: "For which programs the token is; each refuses tokens that do not name it. By default, the token is for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M487), is_required: false, merging: &PLAIN },
+Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M491), is_required: false, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "How long the token is valid: from 600 on, by default 3600.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M486 } }
-static M487: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M490 } }
+static M491: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Its uid, if the request is to fail when another object has that name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M487 } }
-static M488: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M491 } }
+static M492: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
 Field { name: "expirationTimestamp", description: "Until when the token is valid.", shape: Shape::One, value: Value::Time, is_required: true, merging: &PLAIN },
 Field { name: "token", description: "The token. Programs send it in the header Authorization, behind the word Bearer.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M488 } }
-static M489: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M492 } }
+static M493: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M490), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M494), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M489 } }
-static M490: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M493 } }
+static M494: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
 Field { name: "audiences", description: "The names of the program that asks. The token must be for one of them; without any, for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "token", description: "The token.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M490 } }
-static M491: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M494 } }
+static M495: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M492), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M495), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M496), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M499), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M491 } }
-static M492: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M495 } }
+static M496: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
 Field { name: "groups", description: "Their groups.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M494), is_required: false, merging: &PLAIN },
-Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M493), is_required: false, merging: &PLAIN },
+Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M498), is_required: false, merging: &PLAIN },
+Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M497), is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Their uid. No role depends on it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "Their name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M492 } }
-static M493: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M496 } }
+static M497: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
 Field { name: "group", description: "The API group; empty for the core group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the object; empty for all.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Empty for all namespaces, and for kinds without namespaces.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -3486,96 +3541,96 @@ Field { name: "subresource", description: "Such as log.", shape: Shape::One, val
 Field { name: "verb", description: "get, list, watch, create, update, patch, delete or deletecollection.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "version", description: "The version of the API group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M493 } }
-static M494: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M497 } }
+static M498: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
 Field { name: "path", description: "Such as /version.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verb", description: "The HTTP method in small letters.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M494 } }
-static M495: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M498 } }
+static M499: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
 Field { name: "allowed", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
 Field { name: "denied", description: "Servers only know what is allowed, and never set this.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "Which binding allows it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M495 } }
-static M496: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M499 } }
+static M500: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M497), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M498), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M501), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M502), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M496 } }
-static M497: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M500 } }
+static M501: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
 Field { name: "namespace", description: "The namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M497 } }
-static M498: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M501 } }
+static M502: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "incomplete", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
-Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M500), is_required: true, merging: &PLAIN },
-Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M499), is_required: true, merging: &PLAIN },
+Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M504), is_required: true, merging: &PLAIN },
+Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M503), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M498 } }
-static M499: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M502 } }
+static M503: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
 Field { name: "apiGroups", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M499 } }
-static M500: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M503 } }
+static M504: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
 Field { name: "nonResourceURLs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M500 } }
-static M501: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M504 } }
+static M505: Message = Message { name: "io.k8s.api.autoscaling.v1.CrossVersionObjectReference", description: "An object in the namespace of the autoscaler.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M501 } }
-static M502: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference { fn schema() -> &'static Message { &M505 } }
+static M506: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler", description: "Sets the replicas of a workload by how much CPU its pods use.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M504), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M505), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What to scale, and by which rules.", shape: Shape::One, value: Value::Message(&M508), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What was last measured and decided.", shape: Shape::One, value: Value::Message(&M509), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M502 } }
-static M503: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M502), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler { fn schema() -> &'static Message { &M506 } }
+static M507: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M506), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M503 } }
-static M504: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList { fn schema() -> &'static Message { &M507 } }
+static M508: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerSpec", description: "What an autoscaler scales, and by which rules.", atomic: false, fields: &[
 Field { name: "maxReplicas", description: "The most replicas.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "minReplicas", description: "The fewest replicas; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M501), is_required: true, merging: &PLAIN },
+Field { name: "scaleTargetRef", description: "A Deployment, StatefulSet, ReplicaSet or ReplicationController, or a custom object with the subresource scale.", shape: Shape::One, value: Value::Message(&M505), is_required: true, merging: &PLAIN },
 Field { name: "targetCPUUtilizationPercentage", description: "The CPU usage to aim at, in percent of what the pods request; 80 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M504 } }
-static M505: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec { fn schema() -> &'static Message { &M508 } }
+static M509: Message = Message { name: "io.k8s.api.autoscaling.v1.HorizontalPodAutoscalerStatus", description: "What an autoscaler last measured and decided.", atomic: false, fields: &[
 Field { name: "currentCPUUtilizationPercentage", description: "The CPU usage, in percent of what the pods request.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "currentReplicas", description: "The replicas of the workload before the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredReplicas", description: "The replicas after the last decision.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastScaleTime", description: "When the autoscaler last changed the replicas.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M505 } }
-static M506: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus { fn schema() -> &'static Message { &M509 } }
+static M510: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M507), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M508), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M511), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M512), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M506 } }
-static M507: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M510 } }
+static M511: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M507 } }
-static M508: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M511 } }
+static M512: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "selector", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M508 } }
-static M509: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M512 } }
+static M513: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
 Field { name: "action", description: "What was done or tried.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedCount", description: "How often, in Events of the older form.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedFirstTimestamp", description: "When it first happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -3589,12 +3644,12 @@ Field { name: "regarding", description: "The object.", shape: Shape::One, value:
 Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M157), is_required: false, merging: &PLAIN },
 Field { name: "reportingController", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M510), is_required: false, merging: &PLAIN },
+Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M514), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Normal or Warning.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M509 } }
-static M510: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M513 } }
+static M514: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
 Field { name: "count", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastObservedTime", description: "", shape: Shape::One, value: Value::MicroTime, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M510 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M514 } }

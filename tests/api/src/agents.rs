@@ -156,6 +156,7 @@ fn report(pod: &Pod, ended: Option<i32>) -> PodReport {
         Some(_) => "Failed",
     };
     PodReport {
+        asks_to_start_in: String::new(),
         namespace: pod.metadata().namespace.clone(),
         name: pod.metadata().name.clone(),
         uid: pod.metadata().uid.clone(),

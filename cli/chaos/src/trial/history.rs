@@ -33,6 +33,8 @@ pub(super) struct History {
     pub(super) overlaps: BTreeMap<(String, String), Vec<f64>>,
     /// The pairs of the latest sample. A sample takes time, so a pair counts when the next one has it too.
     suspects: BTreeSet<(String, String)>,
+    /// The containers that have exited with 0 by the journals of their nodes, each with the uid of its pod.
+    pub(super) successes: BTreeSet<(String, String)>,
     pub(super) faults: Vec<Strike>,
     pub(super) timeline: Vec<Moment>,
     show: Box<dyn Fn(&Moment) + Send>,
@@ -152,6 +154,7 @@ impl History {
             processes: BTreeMap::new(),
             overlaps: BTreeMap::new(),
             suspects: BTreeSet::new(),
+            successes: BTreeSet::new(),
             faults: Vec::new(),
             timeline: Vec::new(),
             show,
@@ -374,11 +377,17 @@ pub(super) fn was_not_needed(job: &Job) -> bool {
 fn job_news(old: &Job, new: &Job) -> Option<String> {
     let (before, status) = (job::status(old), job::status(new));
     match job::outcome_of(new).filter(|_| job::outcome_of(old).is_none()) {
-        Some(job::JobOutcome::Failed) => (!was_not_needed(new)).then(|| "has failed".into()),
+        Some(job::JobOutcome::Failed) => (!was_not_needed(new)).then(|| match job::lost_work::result(new) {
+            Some(result) => format!("has ended with the result {result}"),
+            None => "has failed".into(),
+        }),
         Some(job::JobOutcome::Complete) => controller_of(new.metadata())
             .is_none()
             .then(|| "is complete".into()),
         None if lost_pods(status) > lost_pods(before) => Some("loses pods with their node".into()),
+        None if job::has_condition(before, "FailureTarget") => {
+            (status.failed > before.failed).then(|| "stops its other pods".into())
+        }
         None => (status.failed > before.failed).then(|| format!("has failed pods: {} so far", status.failed)),
     }
 }

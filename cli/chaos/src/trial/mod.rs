@@ -8,6 +8,7 @@ mod choices;
 mod connections;
 mod history;
 mod html;
+mod journals;
 mod moves;
 #[cfg(test)]
 mod moves_tests;
@@ -108,6 +109,12 @@ impl Trial {
                 sample(node.program.clone(), directory.to_owned(), history.clone()),
             );
         }
+        for node in cluster.nodes.iter().filter_map(|node| node.processes()) {
+            bosun_host::spawn_in(
+                &mut watchers,
+                observers::read_journal(node.data(), history.clone()),
+            );
+        }
         let ports = Arc::new(PodPorts::before_any_pod());
         bosun_host::spawn_in(&mut watchers, connect(ports, history.clone()));
         Ok(Self {
@@ -131,13 +138,15 @@ impl Trial {
             .now()
             .tell("no more faults; waiting for the workloads".into());
         self.wait_for_recovery(plan, end).await;
+        // The journals may have more than the last look has shown.
+        tokio::time::sleep(2 * observers::SAMPLE_INTERVAL).await;
         // A moment later, a workload that keeps crashing may look sound again.
         let mut history = self.history.take();
         observers::read_crash_output(&self.client, &mut history).await;
         // A Job may have come and gone while no server answered this process.
         let records = self
             .client
-            .job_records(FindJobRecordsRequest::default())
+            .all_job_records(FindJobRecordsRequest::default())
             .await?
             .records;
         let findings = verdict::findings(&history, &records, cluster.awakenings(), end);

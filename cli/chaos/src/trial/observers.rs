@@ -1,4 +1,4 @@
-//! Feeds the history of a trial: from the API, the process table, and connections to Services.
+//! Feeds the history of a trial: from the API, the process table, the journals, and connections to Services.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -63,6 +63,17 @@ pub(super) async fn sample(program: PathBuf, directory: PathBuf, history: Shared
         if let Ok(pods) = spawn_blocking(move || pod_processes(&program, &directory)).await {
             history.now().sample(pods);
         }
+        sleep(SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Notes which containers have really succeeded on a node.
+pub(super) async fn read_journal(data_directory: PathBuf, history: SharedHistory) {
+    let mut journal = super::journals::Journal::of(&data_directory);
+    loop {
+        // The file is missing while a node is replaced.
+        let successes = journal.new_successes().unwrap_or_default();
+        history.now().successes.extend(successes);
         sleep(SAMPLE_INTERVAL).await;
     }
 }

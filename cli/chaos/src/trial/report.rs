@@ -37,7 +37,7 @@ pub struct Report {
 /// The verdict on one subject.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// An object, `fencing` or `check`.
+    /// An object, `executions`, `fencing` or `check`.
     pub subject: String,
     /// Whether it held.
     pub status: Status,

@@ -44,6 +44,7 @@ pub mod port_forward;
 pub mod queue;
 mod recovery;
 mod recreate;
+pub mod resolve;
 mod restricted_container;
 pub mod retry;
 pub mod rollout;

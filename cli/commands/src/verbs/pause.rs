@@ -4,8 +4,12 @@ use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use anyhow::Result;
 use bosun_client::{Client, PatchKind, Query};
+use bosun_core::cron::TimeZones;
+use bosun_core::kinds::cron_job::{CatchUp, Options};
 use bosun_core::kinds::{cron_job, job};
 use bosun_core::maintenance_window::{CLUSTER_WINDOW_ANNOTATION, MaintenanceWindow, WINDOW_ANNOTATION};
+use bosun_proto::Time;
+use bosun_proto::batch_v1::CronJob;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::network::SETTINGS_NAMESPACE;
@@ -80,6 +84,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         });
     let patch = json!({"metadata": {"annotations": {annotation: window.as_ref().map(MaintenanceWindow::to_annotation)}}});
     for key in &keys {
+        let before = client.get_as::<Namespace>("", &key.name).await?;
         let written = client.patch(key, PatchKind::Merge, &patch, false).await?;
         let scope = if args.all_namespaces { "" } else { &*key.name };
         match Namespace::from_object(&written.object)
@@ -87,7 +92,15 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         {
             Some(window) => {
                 print_line(&window.to_string())?;
+                if let Some(earlier) = MaintenanceWindow::stored(&before, annotation)
+                    .filter(|earlier| earlier.until > window.until)
+                {
+                    context
+                        .terminal
+                        .warning(&format!("this shortens an earlier window: {earlier}"));
+                }
                 name_active_jobs(context, &client, scope).await;
+                name_lost_runs(context, &client, scope, window.until).await;
             }
             None if scope.is_empty() => print_line("the window of all namespaces is over")?,
             None => print_line(&format!("the window of {scope} is over"))?,
@@ -106,6 +119,33 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Warns of each CronJob that is due in the window, and will not catch up after it.
+async fn name_lost_runs(context: &CommandContext, client: &Client, namespace: &str, until: Time) {
+    let cron_jobs = client
+        .list_as::<CronJob>(Query::new(Kind::CronJob, namespace))
+        .await;
+    let time_zones = TimeZones::default();
+    for found in cron_jobs.unwrap_or_default() {
+        let spec = cron_job::spec(&found);
+        let deadline = match Options::of(&found).catch_up {
+            CatchUp::None => Some(0),
+            CatchUp::Latest | CatchUp::All => spec.starting_deadline_seconds,
+        };
+        let due = cron_job::next_start(&found, context.now(), &time_zones);
+        if let Some((due, _)) = due
+            .zip(deadline)
+            .filter(|(due, deadline)| due.plus_seconds(*deadline) < until)
+        {
+            let metadata = found.metadata();
+            context.terminal.warning(&format!(
+                "cronjob/{0} in {1} will lose its run of {due}, because it does not catch up that late; `bosun trigger cronjob/{0} -n {1}` \
+                 queues one for the end of the window",
+                metadata.name, metadata.namespace
+            ));
+        }
+    }
 }
 
 /// Somebody who pauses CronJobs wants to know when nothing runs any more.

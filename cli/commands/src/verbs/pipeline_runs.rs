@@ -92,7 +92,7 @@ pub(super) async fn find(
     Ok(runs)
 }
 
-/// The records of a CronJob's Jobs, as many as a server sends at once.
+/// The records of a CronJob's Jobs.
 pub(super) async fn records_of(
     client: &Client,
     namespace: &str,
@@ -103,7 +103,7 @@ pub(super) async fn records_of(
         cron_job: cron_job.to_owned(),
         ..FindJobRecordsRequest::default()
     };
-    Ok(client.job_records(request).await?.records)
+    Ok(client.all_job_records(request).await?.records)
 }
 
 impl PipelineRun {
@@ -142,9 +142,11 @@ impl PipelineRun {
         StepState::summary(&self.states())
     }
 
-    /// The name of the Job of the first step that has failed.
+    /// The name of the Job of the first step that has failed, or may have.
     pub(super) fn failed_job(&self) -> Option<&str> {
-        self.steps().find(|(_, state, _)| *state == StepState::Failed)?.2
+        self.steps()
+            .find(|(_, state, _)| matches!(state, StepState::Failed | StepState::Unknown))?
+            .2
     }
 
     /// The first step that needs a retry, with or without a Job.

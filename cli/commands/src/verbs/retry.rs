@@ -2,6 +2,7 @@
 
 use super::ownership::controlled_by;
 use super::pipeline_runs;
+use super::resolve;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::names::{qualified, reference};
@@ -11,18 +12,26 @@ use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_core::kinds::cron_job::owner_name;
+use bosun_core::kinds::job::lost_work;
 use bosun_core::kinds::job::retry::{
     RETRY_OF_ANNOTATION, Unfinished, retry_from, retry_name, retry_number, retry_of,
 };
 use bosun_core::kinds::job::{self, JobOutcome, step};
+use bosun_core::pipelines::StepState;
 use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use clap::Args as ClapArgs;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// How many retries of a Job are looked through.
 const RETRIES_MAX: u32 = 1_000;
+
+/// How long a retry waits for the later steps of a run to end, and the pause between two checks.
+const SKIP_TIMEOUT: Duration = Duration::from_secs(10);
+const SKIP_PAUSE: Duration = Duration::from_millis(100);
 
 /// The arguments of `retry`.
 #[derive(Debug, ClapArgs)]
@@ -42,6 +51,9 @@ pub struct Args {
     /// In a pipeline, also run this step and the steps after it again, even if they have succeeded
     #[arg(long, value_name = "STEP")]
     from: Option<String>,
+    /// Also if the result is unknown. The work may then be done twice
+    #[arg(long)]
+    unknown: bool,
     #[command(flatten)]
     dry_run: DryRun,
 }
@@ -68,12 +80,12 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         };
         match (step::run_of(job.metadata()), &args.from) {
             (Some(_), _) if *kind == Kind::CronJob => retry_latest_run(context, &client, name, &args).await?,
-            (Some(run), Some(from)) => retry_run(context, &client, run, from, args.dry_run).await?,
+            (Some(run), Some(from)) => retry_run(context, &client, run, from, &args).await?,
             (None, Some(_)) => bail!(
                 "{} is no step of a pipeline; leave out --from",
                 reference(*kind, name)
             ),
-            (_, None) => retry(context, &client, Arc::clone(&job), args.dry_run).await?,
+            (_, None) => retry(context, &client, Arc::clone(&job), &args).await?,
         }
     }
     Ok(())
@@ -93,6 +105,12 @@ async fn named_job(context: &CommandContext, client: &Client, name: &str) -> Res
     };
     let mut records = client.job_records(request).await.unwrap_or_default().records;
     let record = records.pop().ok_or(missing)?;
+    if record.result == lost_work::UNKNOWN {
+        bail!(
+            "job/{name} is deleted, and may have done its work: {}",
+            lost_work::advice(context.namespace(), name)
+        );
+    }
     if record.cron_job.is_empty() {
         bail!("job/{name} is deleted, so it cannot be copied; run its command or apply its manifest again");
     }
@@ -144,7 +162,7 @@ async fn retry_latest_run(context: &CommandContext, client: &Client, name: &str,
     if let (None, Some(failed)) = (&args.from, run.failed_job()) {
         match client.get_as::<Job>(context.namespace(), failed).await {
             Err(error) if error.is_not_found() => {}
-            found => return retry(context, client, found?, args.dry_run).await,
+            found => return retry(context, client, found?, args).await,
         }
     }
     let Some(from) = args.from.as_deref().or_else(|| run.step_to_retry()) else {
@@ -159,7 +177,7 @@ async fn retry_latest_run(context: &CommandContext, client: &Client, name: &str,
             run.summary()
         );
     };
-    retry_run(context, client, &run.name, from, args.dry_run).await
+    retry_run(context, client, &run.name, from, args).await
 }
 
 /// Retries a run from a step, which need not have a Job.
@@ -168,8 +186,9 @@ async fn retry_run(
     client: &Client,
     run: &str,
     from: &str,
-    dry_run: DryRun,
+    args: &Args,
 ) -> Result<()> {
+    let dry_run = args.dry_run;
     let query = Query {
         label_selector: format!("{}={run}", step::RUN_LABEL),
         ..Query::new(Kind::Job, context.namespace())
@@ -189,6 +208,9 @@ async fn retry_run(
         numbers.max().unwrap_or(0).saturating_add(1),
     );
     let request = Object::from(retry_from(newest, from, &name));
+    if !may_repeat(client, newest, args).await? {
+        return Ok(());
+    }
     let checked = client.create(&request, true).await?.object;
     if step::run_of(checked.metadata()).is_none() || owner_name(checked.metadata()) != Some(from) {
         bail!("cannot retry the run {run} from {from}: its steps are no pipeline any more");
@@ -213,11 +235,12 @@ fn describe_steps(retry: &Object) -> Option<String> {
     Some(format!("the run {run} goes on with {}", names.join(", ")))
 }
 
-async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run: DryRun) -> Result<()> {
+async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, args: &Args) -> Result<()> {
+    let dry_run = args.dry_run;
     let asked = reference(Kind::Job, &job.metadata().name);
     let (last, name) = last_retry(client, job).await?;
     let failed = reference(Kind::Job, &last.metadata().name);
-    match job::outcome_of(&last) {
+    match lost_work::settled_outcome(&last).or(job::outcome_of(&last)) {
         Some(JobOutcome::Failed) => {}
         Some(JobOutcome::Complete) if step::run_of(last.metadata()).is_some() => {
             bail!("{failed} has succeeded; there is nothing to retry, but --from STEP repeats a step")
@@ -236,6 +259,9 @@ async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run
     let (retry, unfinished) = retry_of(&last, &name);
     let retry = Object::from(retry);
     crate::minimum_version::require(client).await?;
+    if !may_repeat(client, &last, args).await? {
+        return Ok(());
+    }
     let written = client.create(&retry, dry_run.on()).await?;
     let created = reference(Kind::Job, &name);
     context.warn_all(&created, &written.warnings);
@@ -244,6 +270,53 @@ async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run
         "{created} created{}: {what}",
         dry_run.suffix()
     ))?)
+}
+
+/// Records that lost pods of the Job or its run are repeated, as far as the person has allowed that. Otherwise the servers refuse the retry.
+/// False if a dry run has to end here.
+async fn may_repeat(client: &Client, job: &Job, args: &Args) -> Result<bool> {
+    let metadata = job.metadata();
+    let run = step::run_of(metadata).map(|run| Query {
+        label_selector: format!("{}={run}", step::RUN_LABEL),
+        ..Query::new(Kind::Job, &metadata.namespace)
+    });
+    let jobs: Vec<Arc<Job>> = match &run {
+        Some(run) => client.list_as(run.clone()).await?,
+        None => vec![Arc::new(job.clone())],
+    };
+    let is_open = |job: &Arc<Job>| lost_work::stored(job).is_some_and(lost_work::is_open);
+    let is_allowed = |job: &&Arc<Job>| {
+        lost_work::stored(job).is_some()
+            && StepState::of_job(job).needs_retry()
+            && (args.unknown || !is_open(job))
+    };
+    let repeated: Vec<&Arc<Job>> = jobs.iter().filter(is_allowed).collect();
+    let is_guess = repeated.iter().any(|job| is_open(job));
+    if args.dry_run.on() && is_guess {
+        print_line(&format!(
+            "job/{} would run again, although its result is unknown{}",
+            metadata.name,
+            args.dry_run.suffix()
+        ))?;
+        return Ok(false);
+    }
+    if args.dry_run.on() || repeated.is_empty() {
+        return Ok(true);
+    }
+    resolve::note_repetition(client, &metadata.namespace, |lost| {
+        repeated.iter().any(|job| job.metadata().uid == lost.job_uid)
+    })
+    .await?;
+    // Later steps have waited for the result. A retry replaces them only after they were skipped.
+    let deadline = Instant::now() + SKIP_TIMEOUT;
+    while let Some(run) = run.as_ref().filter(|_| is_guess && Instant::now() < deadline) {
+        let steps: Vec<Arc<Job>> = client.list_as(run.clone()).await?;
+        if steps.iter().all(|step| job::outcome_of(step).is_some()) {
+            break;
+        }
+        sleep(SKIP_PAUSE).await;
+    }
+    Ok(true)
 }
 
 /// Follows the retries of a Job up to the last one. Second: the name for the next.

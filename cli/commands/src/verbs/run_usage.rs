@@ -71,7 +71,12 @@ fn compare(pod: &PodSpec, runs: &[RunUsage]) -> Vec<String> {
     };
     let cpu = measured.iter().map(|run| run.cpu_millis).max().unwrap_or(0);
     let is_sampled = measured.iter().any(|run| run.sampled);
-    let method = if is_sampled { ", by samples every 15 s" } else { "" };
+    let method = if is_sampled {
+        ", or more: the figure is not exact"
+    } else {
+        ""
+    };
+    let used = if is_sampled { "used up to" } else { "used at most" };
     let requests = ResourceAmounts::of_pod(pod);
     let requested = |resource: &str, in_words: fn(i64) -> String| match i64::try_from(requests.get(resource))
     {
@@ -80,12 +85,12 @@ fn compare(pod: &PodSpec, runs: &[RunUsage]) -> Vec<String> {
     };
     let runs = subject(measured.len());
     lines.push(format!(
-        "  Memory:  requests {}; {runs} used at most {}{method}",
+        "  Memory:  requests {}; {runs} {used} {}{method}",
         requested("memory", bytes_in_words),
         bytes_in_words(peak)
     ));
     lines.push(format!(
-        "  CPU:     requests {}; {runs} used at most {} of CPU time{method}",
+        "  CPU:     requests {}; {runs} {used} {} of CPU time{method}",
         requested("cpu", |milli| format!("{milli}m")),
         time_in_words(cpu)
     ));
@@ -136,7 +141,7 @@ mod tests {
             sampled: true,
             ..run(20)
         };
-        assert!(compare(pod, &[sampled])[2].ends_with("at most 2 GiB, by samples every 15 s"));
+        assert!(compare(pod, &[sampled])[2].ends_with("up to 2 GiB, or more: the figure is not exact"));
         assert!(compare(pod, &[run(0)])[2].contains("unknown"));
     }
 }

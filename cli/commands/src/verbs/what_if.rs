@@ -53,7 +53,9 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         print_lines(report.losses.iter().flat_map(lines))?;
     }
     let survives = report.losses.iter().all(|loss| casualties(loss).next().is_none());
-    if args.exit_code && (!survives || report.checked_nodes != report.total_nodes) {
+    if args.exit_code
+        && (!survives || report.checked_nodes != report.total_nodes || report.checked_nodes == Some(0))
+    {
         return Err(AlreadyReported.into());
     }
     Ok(())

@@ -29,7 +29,7 @@ pub(crate) fn unmet(snapshot: &Snapshot, namespace: &str, dependency: Dependency
         Dependency::Job(name) => {
             let outcome = snapshot
                 .find::<Job>(namespace, name)
-                .map(|found| job::outcome_of(found));
+                .map(|found| job::lost_work::settled_outcome(found));
             has_failed = outcome == Some(Some(JobOutcome::Failed));
             match outcome {
                 None => format!("job {name} has succeeded ({MISSING_JOB})"),

@@ -67,7 +67,7 @@ impl Controller for TaintEvictionController {
         // The scheduler lets a pod that names this node wait until the taint is gone.
         let pods = snapshot.pods_on(&key.name);
         for pod in pods.filter(|pod| !pod::is_finished(pod) && !pod::awaits_node_admission(pod)) {
-            if plan.writes.len() >= PLAN_OBJECTS_MAX - 1 {
+            if plan.writes.len() >= PLAN_OBJECTS_MAX - 2 {
                 // The next decision handles the remaining pods: the writes of this one enqueue the key again.
                 break;
             }

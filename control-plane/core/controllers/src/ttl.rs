@@ -1,4 +1,5 @@
-//! Deletes objects after a time: finished Jobs with `ttlSecondsAfterFinished`, Events, and expired Invitations.
+//! Deletes objects after a time: finished Jobs with `ttlSecondsAfterFinished`, Events, expired Invitations, and the LostPods of
+//! deleted Jobs.
 
 use bosun_core::admission::{Propagation, deletion};
 use bosun_core::kinds::event::last_seen;
@@ -6,10 +7,12 @@ use bosun_core::kinds::wrong_time::is_wrong;
 use bosun_core::kinds::{invitation, job};
 use bosun_core::pipelines::RunState;
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
+use bosun_core::results;
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::batch_v1::{Job, JobCondition};
 use bosun_proto::core_v1::{Event, Namespace};
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
@@ -22,10 +25,13 @@ const EVENT_ROUND_SECONDS: i64 = 300;
 /// How long an expired Invitation stays, so that a person who uses it late learns why the server refuses it.
 const EXPIRED_SECONDS: i64 = 24 * 3_600;
 
+/// How long the LostPods of a deleted Job stay, so that its node can still answer.
+const LOST_POD_SECONDS: i64 = 30 * 24 * 3_600;
+
 /// Deletes finished Jobs after their ttlSecondsAfterFinished, Events after an hour, and Invitations a day after they have
 /// expired.
 ///
-/// Its keys are Jobs, Invitations, and Namespaces for their Events: a timer for each Event would be too many.
+/// Its keys are Jobs, Invitations, and Namespaces for their Events and LostPods: a timer for each of these would be too many.
 #[derive(Debug)]
 pub struct TtlController;
 
@@ -122,9 +128,22 @@ fn expire_events(snapshot: &Snapshot, namespace: &str, now: Time) -> Plan {
         last_seen(event).is_none_or(|seen| seen.plus_seconds(EVENT_SECONDS) <= now || is_wrong(seen, now))
     };
     let old = snapshot.all::<Event>(Some(namespace)).filter(is_old);
-    let gone = old.filter_map(|event| {
-        deletion::begin(&Object::from(event.clone()), Propagation::Background, None, now)
-    });
+    let is_expired = |lost: &&std::sync::Arc<LostPod>| {
+        lost.answer_time.max(lost.metadata().creation_timestamp) < Some(now.plus_seconds(-LOST_POD_SECONDS))
+    };
+    // Those of one Job go together, because its result is their sum.
+    let lost = snapshot
+        .all::<LostPod>(Some(namespace))
+        .filter(is_expired)
+        .filter(|lost| {
+            results::job_of(snapshot, lost).is_none()
+                && results::siblings(snapshot, lost).iter().all(is_expired)
+        });
+    let old = old
+        .cloned()
+        .map(Object::from)
+        .chain(lost.cloned().map(Object::from));
+    let gone = old.filter_map(|old| deletion::begin(&old, Propagation::Background, None, now));
     let mut plan = Plan {
         writes: gone.take(PLAN_OBJECTS_MAX).collect(),
         ..Plan::default()

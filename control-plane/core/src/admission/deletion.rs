@@ -78,8 +78,11 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
         }
         _ => stored.clone(),
     };
+    let removed = Pod::from_object(stored).zip(write.as_ref());
+    let lost =
+        removed.and_then(|(removed, write)| super::lost_pods::of_removed(snapshot, removed, write, now));
     let mut admitted = Admitted {
-        writes: write.into_iter().collect(),
+        writes: write.into_iter().chain(lost).collect(),
         object,
         warnings: warning.into_iter().collect(),
     };

@@ -15,8 +15,10 @@ use crate::field_error::FieldError;
 use crate::kinds::cron_job::parameters;
 use crate::kinds::job::retry::{RETRY_OF_ANNOTATION, copy_of, manual_run};
 use crate::kinds::{self, cron_job, job, value_rules};
+use crate::maintenance_window::MaintenanceWindow;
 use crate::plan::Note;
 use crate::refusal::Refusal;
+use crate::results;
 use crate::state::{Snapshot, Write};
 
 /// The source of the Event.
@@ -29,11 +31,20 @@ pub(super) fn admit(snapshot: &Snapshot, mut admitted: Admitted, now: Time) -> R
     let Some(retry) = retry else {
         return Ok(admitted);
     };
+    let retried = retried_job(snapshot, retry.metadata());
+    if let Some(why) = retried.and_then(|retried| results::obstacle_to_retry(snapshot, retried)) {
+        return Err(Refusal::Forbidden(retry.key(), why));
+    }
     let Some(cron_job) = snapshot.controller::<CronJob>(retry.metadata()) else {
         return Ok(admitted);
     };
     if ["Forbid", "Replace"].contains(&cron_job::spec(cron_job).concurrency_policy.as_str()) {
         admitted.writes.push(list_as_only_run(snapshot, cron_job, retry)?);
+    }
+    if let Some(window) = MaintenanceWindow::holding(snapshot, &retry.metadata().namespace, now) {
+        admitted
+            .warnings
+            .push(format!("the retry starts now, although {window}"));
     }
     if let Some(warning) = template_warning(cron_job, retry, now) {
         // Others see the Event, too.

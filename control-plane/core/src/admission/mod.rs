@@ -20,6 +20,7 @@ mod eviction;
 mod job_retry;
 mod limit_ranges;
 pub mod limits;
+pub mod lost_pods;
 pub mod missing_account;
 mod missing_image;
 mod missing_role;

@@ -18,6 +18,7 @@ use crate::field_error::FieldError;
 use crate::kinds::{self, metadata, node};
 use crate::plan::{Note, PLAN_OBJECTS_MAX};
 use crate::refusal::Refusal;
+use crate::results;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
 use crate::volumes::holders;
@@ -90,6 +91,7 @@ pub fn join(
     node::note_pressure(&mut node, &said, stamp.now);
     node::conditions::remove(&mut node, SHUTTING_DOWN);
     node::conditions::remove(&mut node, VOLUMES_RELEASED);
+    results::await_answers(snapshot, &mut node, stamp.now);
     holders::make_ready(snapshot, &mut node, stamp.now);
     if stored.is_some_and(|stored| **stored == node) {
         return Ok((Vec::new(), node.metadata().uid.clone()));
@@ -160,7 +162,7 @@ fn releases_by_new_kernel(
 ) -> Result<Vec<Write>, Refusal> {
     let name = &stored.metadata().name;
     let is_same = |of: fn(&Node) -> Option<&String>| Some(of(stored)? == of(reported)?);
-    match (is_same(data_directory), is_same(boot_id)) {
+    match (is_same(data_directory), is_same(node::boot_id)) {
         // The transaction has other writes too. The agent's answers end the remaining holders.
         (Some(true), Some(false)) => Ok(holders::after_reboot(snapshot, name).take(PLAN_OBJECTS_MAX / 2).collect()),
         (Some(false), Some(false) | None) if !holders::has_signed_off_released(stored) => {
@@ -174,11 +176,6 @@ fn releases_by_new_kernel(
         }
         _ => Ok(Vec::new()),
     }
-}
-
-fn boot_id(node: &Node) -> Option<&String> {
-    let id = &node::status(node).node_info.as_ref()?.boot_id;
-    (!id.is_empty()).then_some(id)
 }
 
 /// Keeps an agent with another data directory out while the earlier agent may run fenced pods: both would run them.

@@ -1,24 +1,28 @@
 //! Chooses what happens to a pod when its node is cut off. The choice is recorded in the pod's status when the pod gets its
 //! node, so that the servers and the agent follow the same one. docs/reference/node-loss.md has the table.
 
-use bosun_proto::batch_v1::Job;
+use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{
     Namespace, Node, NodeLossPolicy, PersistentVolume, Pod, PodSpec, ReplicationController, Volume,
 };
 use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION, PAUSE, STOP, WAIT, is_fenced};
 use bosun_proto::volumes::claims_of;
-use bosun_proto::{Object, Resource};
+use bosun_proto::{Object, Resource, Time};
 
 use super::{NODES_MAX, may_run_processes};
 use crate::kinds::job::node_losses::replaces_lost_pods;
 use crate::kinds::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
 use crate::kinds::{controller_of, cron_job, job, node, persistent_volume, pod, template};
+use crate::results;
 use crate::state::Snapshot;
 use crate::volumes::{ClaimOnNode, PodVolumes, csi, holders};
 
 /// Part of the warning about pods that a node would have to kill instead.
 pub const CANNOT_BE_PAUSED: &str =
     "cannot be paused, so its node kills it when the servers are out of reach for some seconds";
+
+/// The longest default delay of a run without retries.
+const RUN_DELAY_SECONDS: i32 = 300;
 
 /// The record for a pod that gets this node.
 pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> NodeLossPolicy {
@@ -30,9 +34,19 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
         Some(chosen) => chosen,
         None => default_action(snapshot, pod, &claims, node),
     };
+    let without_retries = snapshot
+        .controller::<Job>(pod.metadata())
+        .filter(|owner| !replaces_lost_pods(job::spec(owner)));
+    let by_default = without_retries.filter(|_| [PAUSE, STOP].contains(&action));
     NodeLossPolicy {
         action: action.to_owned(),
-        delay_seconds: delay_seconds(snapshot, pod),
+        at_most_once: without_retries.is_some()
+            && results::are_tracked(snapshot)
+            && node::reports_lost_pods(node),
+        permitted_boot: String::new(),
+        delay_seconds: stated_delay(snapshot, pod)
+            .or_else(|| delay_of_run(snapshot, by_default?))
+            .unwrap_or(0),
         pause_limit_seconds: if action == PAUSE {
             PAUSE_LIMIT.seconds(annotations)
         } else {
@@ -47,15 +61,27 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
 }
 
 /// The pod's own delay, or else that of its namespace.
-fn delay_seconds(snapshot: &Snapshot, pod: &Pod) -> i32 {
-    let metadata = pod.metadata();
-    let namespace = snapshot.find::<Namespace>("", &metadata.namespace);
-    let default = namespace.filter(|_| !metadata.annotations.contains_key(DELAY.name));
-    DELAY.seconds(
-        &default
-            .map_or(metadata, |namespace| namespace.metadata())
-            .annotations,
-    )
+fn stated_delay(snapshot: &Snapshot, pod: &Pod) -> Option<i32> {
+    let namespace = snapshot.find::<Namespace>("", &pod.metadata().namespace);
+    let mut sources = std::iter::once(pod.metadata()).chain(namespace.map(|found| found.metadata()));
+    let source = sources.find(|metadata| metadata.annotations.contains_key(DELAY.name))?;
+    Some(DELAY.seconds(&source.annotations))
+}
+
+/// The default delay of a CronJob's run that nobody would replace. It ends well before the next run is due, which may have to wait for it.
+fn delay_of_run(snapshot: &Snapshot, run: &Job) -> Option<i32> {
+    let owner = snapshot.controller::<CronJob>(run.metadata())?;
+    let gap = || {
+        let zone = snapshot
+            .time_zones()
+            .find(cron_job::spec(owner).time_zone.as_deref())
+            .ok()?;
+        let schedule = cron_job::schedule(owner).ok()?;
+        let due: Time = cron_job::due_time(run.metadata())?.parse().ok()?;
+        let first = schedule.next_after(due.plus_seconds(-1).into(), &zone)?;
+        i32::try_from((schedule.next_after(first, &zone)? - first).num_seconds()).ok()
+    };
+    Some(gap().map_or(RUN_DELAY_SECONDS, |gap| RUN_DELAY_SECONDS.min(gap / 2)))
 }
 
 /// Whether an operator has made the pod for one node. It may serve the storage of the others, which must not freeze with the servers away.

@@ -1,12 +1,12 @@
 //! Records what an agent reports about its machine: which resources are short, how its network is, that it shuts down, and that no unknown
-//! pod is left. Warns Jobs whose pods succeed during a shutdown.
+//! pod is left.
 
-use bosun_proto::core_v1::{Node, NodeCondition, Pod, PodStatus};
+use bosun_proto::core_v1::{Node, NodeCondition};
 use bosun_proto::node_loss::SHUTTING_DOWN;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Kind, Object, Resource};
+use bosun_proto::{Object, Resource};
 
-use crate::kinds::{controller_of, node, pod};
+use crate::kinds::node;
 use crate::plan::Note;
 use crate::state::{Snapshot, Write};
 use crate::volumes::csi;
@@ -74,39 +74,4 @@ pub fn surplus_stopped(snapshot: &Snapshot, node: &str) -> Vec<Write> {
     let mut writes = csi::attach_again(snapshot, node);
     writes.push(Write::replace(&Object::from(stored.clone()), cleared));
     writes
-}
-
-/// The warning for a Job whose pod succeeds while its node shuts down. The program may only have obeyed SIGTERM, but the success
-/// counts: a second run could do the work twice. `said` are the node's conditions in the same report as the pod's status.
-pub fn success_during_shutdown(
-    snapshot: &Snapshot,
-    stored: &Pod,
-    reported: &PodStatus,
-    said: &[NodeCondition],
-) -> Option<Note> {
-    if reported.phase != pod::phase::SUCCEEDED || !pod::is_active(stored) {
-        return None;
-    }
-    let node_name = &pod::spec(stored).node_name;
-    let recorded = &node::status(snapshot.find::<Node>("", node_name)?).conditions;
-    if !said
-        .iter()
-        .chain(recorded)
-        .any(|condition| condition.r#type == SHUTTING_DOWN)
-    {
-        return None;
-    }
-    let owner = snapshot.by_uid(&controller_of(stored.metadata())?.uid)?;
-    (owner.kind() == Kind::Job).then(|| Note {
-        about: owner.key(),
-        uid: owner.metadata().uid.clone(),
-        reason: "SucceededDuringShutdown".into(),
-        message: format!(
-            "pod {} exited with 0 while node {node_name} shut down, so it counts as succeeded: check that its work is done; \
-             a program with work left must exit with another code after SIGTERM",
-            stored.metadata().name
-        ),
-        warning: true,
-        failed_pod: None,
-    })
 }

@@ -20,6 +20,7 @@ use crate::pipelines::{
     Membership, Pipeline, RUN_JOBS_MAX, Run, RunLayout, RunState, StepState, job_errors, job_for,
 };
 use crate::refusal::Refusal;
+use crate::results;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
 
@@ -111,6 +112,11 @@ impl RunRetry<'_> {
                 self.asked_step,
                 StepState::summary(&self.run.states())
             ));
+        }
+        let jobs = self.repeated.iter().filter_map(|name| self.run.step(name)?.job);
+        let mut unknown = jobs.filter(|job| StepState::of_job(job) == StepState::Unknown);
+        if let Some(why) = unknown.find_map(|job| results::obstacle_to_retry(self.snapshot, job)) {
+            return Some(why);
         }
         let steps: Vec<&CronJob> = self.pipeline.steps.iter().map(AsRef::as_ref).collect();
         if let Some(why) = parameters::obstacle(&steps, &self.parameters) {
@@ -266,7 +272,7 @@ impl RunRetry<'_> {
         let has_new_input = cron_job::predecessors(cron_job)
             .iter()
             .any(|named| self.repeated.contains(named.job.as_str()));
-        status.succeeded > 0
+        (status.succeeded > 0 || job::lost_work::stored(old).is_some_and(|late| late.succeeded > 0))
             && job::condition(status, "Failed").is_some_and(|failed| failed.reason != INVALID_RESULT)
             && !has_new_input
             && !job_retry::has_newer_template(cron_job, old, now)

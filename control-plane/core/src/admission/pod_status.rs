@@ -7,10 +7,11 @@ use std::sync::Arc;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Pod, PodStatus};
 use bosun_proto::log::Count;
+use bosun_proto::node_loss::awaits_permission;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
-use super::{deletion, readiness_gates, reported_times};
+use super::{deletion, lost_pods, readiness_gates, reported_times};
 use crate::kinds;
 use crate::kinds::job::counting;
 use crate::kinds::job::pods::has_tracking_finalizer;
@@ -55,6 +56,16 @@ pub fn report(
     transition(snapshot, stored, pod, now)
 }
 
+/// The write that permits the start of a pod in this boot of its node. `None` if the pod needs no permission, or must not start.
+pub fn permit(stored: &Arc<Pod>, boot: &str) -> Option<Write> {
+    if boot.is_empty() || !is_active(stored) || !awaits_permission(stored) {
+        return None;
+    }
+    let mut permitted = stored.as_ref().clone();
+    boot.clone_into(&mut permitted.status.as_mut()?.on_node_loss.as_mut()?.permitted_boot);
+    Some(Write::replace(&Object::from(stored.clone()), permitted))
+}
+
 /// The warning for a node that returns with a pod that had succeeded, although the servers have given the pod up.
 pub fn success_after_loss(snapshot: &Snapshot, stored: &Pod, reported: &PodStatus) -> Option<Note> {
     if reported.phase != kinds::pod::phase::SUCCEEDED || !kinds::pod::is_lost(stored) {
@@ -69,7 +80,7 @@ pub fn success_after_loss(snapshot: &Snapshot, stored: &Pod, reported: &PodStatu
         uid: metadata.uid.clone(),
         reason: "FinishedOnLostNode".to_owned(),
         message: format!(
-            "pod {} had finished its work on node {} while that node was silent, so any replacement repeats the work",
+            "pod {} had finished its work on node {} while that node was silent",
             stored.metadata().name,
             kinds::pod::spec(stored).node_name
         ),
@@ -79,23 +90,29 @@ pub fn success_after_loss(snapshot: &Snapshot, stored: &Pod, reported: &PodStatu
 }
 
 /// The writes that change the stored pod `old` into `pod`: a replacement, or a removal when nothing delays it any
-/// more; and the addition to its Job's counters, when this finishes the pod. No container of a finished pod stays running.
+/// more; and, when this finishes the pod, the addition to its Job's counters and perhaps a LostPod. No container of a finished
+/// pod stays running.
 ///
 /// A pod that finishes while it is being deleted is stored once more, so that watches see its last status. Then
 /// garbage collection removes it.
 pub fn transition(snapshot: &Snapshot, old: &Arc<Pod>, mut pod: Pod, now: Time) -> Vec<Write> {
     readiness_gates::follow(&mut pod, now);
     let mut writes = Vec::new();
+    let mut successes = 0;
     if is_finished(&pod) && has_tracking_finalizer(&pod) {
         let owner = kinds::controller_of(pod.metadata());
         let job = owner
             .and_then(|owner| snapshot.by_uid(&owner.uid))
             .and_then(Job::from_object);
         let count = counting::count_and_untrack(job.map(AsRef::as_ref), &mut pod);
+        successes = count.as_ref().map_or(0, |count| count.succeeded);
         let active = i32::from(is_active(old));
         writes.extend(count.map(|count| Write::Count(Count { active, ..count })));
     }
     let finishes = is_finished(&pod) && !is_finished(old);
+    if finishes {
+        writes.extend(lost_pods::of_finished(snapshot, &pod, successes, now));
+    }
     if lacks_ends(&pod) {
         let earlier_end = finished_at(old).max(disrupted_at(old)).filter(|_| !finishes);
         assume_ends(&mut pod, earlier_end.unwrap_or(now));

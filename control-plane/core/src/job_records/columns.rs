@@ -52,7 +52,8 @@ pub fn cells(record: &JobRecord, now: Time) -> Vec<String> {
         (record.attempts > 0).then(|| record.attempts.to_string()),
         measured.map(|usage| {
             let mark = match (is_partial(&usage), usage.memory_is_upper_bound) {
-                (true, _) => ">=",
+                (true, true) => "~",
+                (true, false) => ">=",
                 (false, true) => "<=",
                 (false, false) => "",
             };
@@ -61,10 +62,23 @@ pub fn cells(record: &JobRecord, now: Time) -> Vec<String> {
                 bytes_in_words(usage.peak_memory_bytes).replace(' ', "")
             )
         }),
-        Some(record.cause.clone()),
+        Some(cause(record).to_owned()),
         Some(parameters::in_words(&record.parameters)),
     ];
     cells.map(|cell| or_none(&cell.unwrap_or_default())).into()
+}
+
+/// The cause of the Job's failure says nothing about a run that is complete after all.
+fn cause(record: &JobRecord) -> &str {
+    match &record.lost_work {
+        Some(work) if work.twice > 0 => "RanTwice",
+        Some(work) if record.result == "Complete" && work.unknown > 0 && work.result.is_empty() => {
+            "MayHaveRunTwice"
+        }
+        Some(work) if record.result == "Complete" && work.unknown > 0 => "Resolved",
+        Some(_) if record.result == "Complete" => "",
+        Some(_) | None => &record.cause,
+    }
 }
 
 /// Such as `104ms`, `3.2s` or `5m10s`.

@@ -18,6 +18,47 @@ const RUNNING: &str = "Running";
 /// The result of due times that may still start.
 const WAITING: &str = "Waiting";
 
+/// The result of due times whose records were removed to make space.
+pub const FORGOTTEN: &str = "Forgotten";
+
+/// The record that stands for these removed records of one CronJob, the oldest first. `None` if none of them has a due time.
+pub fn forgotten(removed: &[JobRecord]) -> Option<JobRecord> {
+    let texts = removed.iter().flat_map(|record| {
+        std::iter::once(&record.due_time).chain(record.due_times.iter().map(|stretch| &stretch.last))
+    });
+    let times: Vec<(Time, &String)> = texts
+        .filter_map(|text| Some((text.parse().ok()?, text)))
+        .collect();
+    let (first, last, latest) = (times.iter().min()?, times.iter().max()?, removed.last()?);
+    let counts = removed
+        .iter()
+        .map(|record| record.due_times.as_ref().map_or(1, |stretch| stretch.count));
+    let metadata = latest.metadata.as_ref()?;
+    Some(JobRecord {
+        metadata: Some(ObjectMeta {
+            namespace: metadata.namespace.clone(),
+            uid: format!(
+                "{}/{}/forgotten/{}",
+                metadata.namespace, latest.cron_job, metadata.resource_version
+            ),
+            resource_version: metadata.resource_version.clone(),
+            ..ObjectMeta::default()
+        }),
+        cron_job: latest.cron_job.clone(),
+        due_time: first.1.clone(),
+        end_time: Some(last.0),
+        result: FORGOTTEN.to_owned(),
+        reason: FORGOTTEN.to_owned(),
+        message: "their records were removed to make space for newer ones".to_owned(),
+        due_times: Some(DueTimes {
+            last: last.1.clone(),
+            count: counts.fold(0, i64::saturating_add),
+            estimated: true,
+        }),
+        ..JobRecord::default()
+    })
+}
+
 /// The due times that a change gives up for good.
 pub(super) fn given_up(snapshot: &Snapshot, change: &Change) -> Vec<JobRecord> {
     let Some(new) = &change.new else {
@@ -78,7 +119,7 @@ pub fn open_records(snapshot: &Snapshot, found: &CronJob, now: Time) -> Vec<JobR
         .map(|job| JobRecord {
             result: RUNNING.to_owned(),
             end_time: None,
-            ..super::record_of(job, version, &[])
+            ..super::record_of(snapshot, job, version, &[])
         })
         .collect();
     let waiting = |stretch: &Stretch| JobRecord {

@@ -22,7 +22,8 @@ pub(super) fn ended_pods(job: &Job) -> i32 {
 /// `pods` are those of the Job that can still be read.
 pub(super) fn add(record: &mut JobRecord, job: &Job, pods: &[&Arc<Pod>]) {
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
-    let started = ended_pods(job).max(count(pods.len()));
+    let unstarted = pods.iter().filter(|pod| job::node_losses::is_lost_unstarted(pod));
+    let started = ended_pods(job).max(count(pods.len())) - count(unstarted.count());
     let containers = pods.iter().flat_map(|pod| pod::container_statuses(pod));
     let restarts = containers.map(|container| container.restart_count);
     record.attempts = restarts.fold(started, i32::saturating_add);

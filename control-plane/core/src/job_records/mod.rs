@@ -3,6 +3,7 @@
 //! Each server makes them from the changes that it applies. So all servers have the same ones, whichever of them leads.
 
 mod columns;
+mod corrections;
 mod due_times;
 mod measure;
 
@@ -18,12 +19,14 @@ use bosun_proto::{Kind, Resource};
 use serde_json::Value;
 
 pub use columns::{COLUMNS, PARAMETERS_COLUMN, bytes_in_words, cells, time_in_words};
-pub use due_times::open_records;
+pub use corrections::{changed_jobs, correct};
+pub use due_times::{FORGOTTEN, forgotten, open_records};
 
 use crate::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 use crate::kinds::cron_job::{SCHEDULED_ANNOTATION, parameters};
 use crate::kinds::job::{self, step};
 use crate::kinds::{self, pod, problem};
+use crate::results;
 use crate::state::{Change, Snapshot, TooOld};
 
 /// The API group that shows the records.
@@ -34,6 +37,9 @@ pub const VERSION: &str = "v1";
 pub const RESOURCE: &str = "jobrecords";
 /// What a record is called in documents.
 pub const KIND: &str = "JobRecord";
+
+/// How long a record is kept, unless its CronJob needs the space.
+pub const KEPT_SECONDS: i64 = 365 * 24 * 3_600;
 
 /// The result of a Job that was deleted while it ran.
 const DELETED: &str = "Deleted";
@@ -98,7 +104,7 @@ pub fn record_at(snapshot: &Snapshot, job: &Job, version: u64) -> JobRecord {
     if found.len() < expected.clamp(1, PODS_READ_MAX) {
         found.extend(removed_pods(snapshot, job, version).map(with_uid));
     }
-    record_of(job, version, &found.into_values().collect::<Vec<_>>())
+    record_of(snapshot, job, version, &found.into_values().collect::<Vec<_>>())
 }
 
 /// The records of the finished Jobs that have changed after `version`. Some may have ended before.
@@ -111,7 +117,7 @@ pub fn finished_since(snapshot: &Snapshot, version: u64) -> Vec<JobRecord> {
         (changed > version).then_some((changed, job))
     });
     changed
-        .map(|(changed, job)| record_of(job, changed, &pods(snapshot, job).collect::<Vec<_>>()))
+        .map(|(changed, job)| record_of(snapshot, job, changed, &pods(snapshot, job).collect::<Vec<_>>()))
         .chain(due_times::stored_since(snapshot, version))
         .collect()
 }
@@ -129,8 +135,10 @@ pub(crate) fn ended_job(change: &Change) -> Option<&Arc<Job>> {
     }
 }
 
-fn record_of(job: &Job, version: u64, pods: &[&Arc<Pod>]) -> JobRecord {
+fn record_of(snapshot: &Snapshot, job: &Job, version: u64, pods: &[&Arc<Pod>]) -> JobRecord {
     let pod = problem::decisive_pod(job, pods.iter().copied());
+    let pod = pod.map(|pod| problem::as_it_failed(job, pod));
+    let pod = pod.as_deref();
     let (metadata, status) = (job.metadata(), job::status(job));
     let owner = kinds::controller_of(metadata).filter(|owner| owner.kind == Kind::CronJob.info().kind);
     let due_time = metadata.annotations.get(SCHEDULED_ANNOTATION);
@@ -157,21 +165,25 @@ fn record_of(job: &Job, version: u64, pods: &[&Arc<Pod>]) -> JobRecord {
         due_time: due_time.cloned().unwrap_or_default(),
         start_time: status.start_time,
         end_time: job::finished_at(status).or(metadata.deletion_timestamp),
-        result: job::result_word(job).unwrap_or(DELETED).to_owned(),
+        result: job::word_of_conditions(job).unwrap_or(DELETED).to_owned(),
         reason: failure.reason,
         message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
         succeeded: status.succeeded,
         failed: status.failed,
         pod: pod.map_or_else(String::new, |pod| pod.metadata().name.clone()),
         node: pod.map_or_else(String::new, |pod| pod::spec(pod).node_name.clone()),
-        exit_code: pod
-            .and_then(|pod| pod::decisive_end(pod))
-            .map(|end| end.exit_code),
+        exit_code: pod.and_then(pod::decisive_end).map(|end| end.exit_code),
         cause,
         parameters: parameters::of_job(metadata),
+        completions: job::spec(job).completions,
         ..JobRecord::default()
     };
     measure::add(&mut record, job, pods);
+    // The Job has counted such a pod both as lost and as succeeded.
+    let lost = results::lost_pods_of(snapshot, metadata);
+    record.attempts -=
+        i32::try_from(lost.iter().filter(|lost| lost.counted == Some(true)).count()).unwrap_or(0);
+    correct(snapshot, &mut record);
     record
 }
 

@@ -70,6 +70,7 @@ pub mod job;
 pub mod lease;
 pub mod limit_range;
 pub mod loaded_image;
+pub mod lost_pod;
 pub mod mutating_webhook_configuration;
 pub mod namespace;
 pub mod network_policy;

@@ -1,5 +1,6 @@
 //! What is wrong with an object, as far as its own status shows it. The module `problems` adds what only other objects show.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use bosun_proto::Resource;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use super::job::JobOutcome;
 use super::pod::FailureCause;
 use super::{deployment, job, node, pod};
+use crate::kinds::job::lost_work::UNKNOWN;
 
 /// The condition that a Job has while admission refuses its pods, for example by a LimitRange.
 pub const FAILED_CREATE: &str = "bosun.dev/FailedCreate";
@@ -113,8 +115,12 @@ pub fn creation_obstacle(status: &JobStatus) -> Option<&JobCondition> {
 pub fn of_job(job: &Job) -> Option<Problem> {
     let status = job::status(job);
     if let Some(result) = job::result_word(job) {
-        let failed = job::condition(status, "Failed").filter(|_| result == "Failed")?;
-        let message = format!("{}: {}", failed.reason, failed.message);
+        let failed = job::condition(status, "Failed").filter(|_| ["Failed", UNKNOWN].contains(&result))?;
+        let message = match job::lost_work::stored(job) {
+            Some(work) if result == UNKNOWN => work.message.clone(),
+            Some(work) => format!("{}: {}; {}", failed.reason, failed.message, work.message),
+            None => format!("{}: {}", failed.reason, failed.message),
+        };
         return Some(Problem {
             job: job.metadata().name.clone(),
             ..Problem::new(Severity::Failed, result, &message, failed.last_transition_time)
@@ -155,6 +161,31 @@ pub(crate) fn decisive_pod<'a>(job: &Job, pods: impl Iterator<Item = &'a Arc<Pod
             pod::finished_at(pod),
         )
     })
+}
+
+/// The pod without the attempts that its Job has stopped. With `restartPolicy: OnFailure`, the Job fails when a container is restarted once
+/// too often, so the attempt before is the cause.
+pub(crate) fn as_it_failed<'a>(job: &Job, pod: &'a Pod) -> Cow<'a, Pod> {
+    let failed = job::condition(job::status(job), "Failed");
+    if !failed.is_some_and(|failed| OF_PODS.contains(&failed.reason.as_str()))
+        || !pod::was_deleted_before_end(pod)
+    {
+        return Cow::Borrowed(pod);
+    }
+    let mut earlier = pod.clone();
+    let containers = earlier
+        .status
+        .iter_mut()
+        .flat_map(|status| &mut status.container_statuses);
+    for container in containers.filter(|container| container.last_state.is_some()) {
+        let is_waiting = container
+            .state
+            .as_ref()
+            .is_some_and(|state| state.waiting.is_some());
+        container.restart_count -= i32::from(!is_waiting);
+        container.state = container.last_state.take().as_deref().cloned();
+    }
+    Cow::Owned(earlier)
 }
 
 /// What has made a Job fail whose decisive pod is this one. The message has the condition `failed`, and before it any cause that

@@ -9,6 +9,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::records_v1::JobRecord;
 
 use crate::kinds::cron_job::{self, owner_name};
+use crate::kinds::job::lost_work::UNKNOWN;
 use crate::kinds::job::{self, JobOutcome, step};
 use crate::kinds::pod;
 use crate::plan::PLAN_OBJECTS_MAX;
@@ -179,6 +180,8 @@ pub enum StepState {
     Complete,
     /// It has failed.
     Failed,
+    /// It may have done its work, but nobody has seen that.
+    Unknown,
     /// An earlier step has ended the other way.
     Skipped,
     /// Its Job was deleted, and no success is known.
@@ -196,6 +199,8 @@ impl StepState {
     /// The state of a step whose Job exists.
     pub fn of_job(job: &Job) -> Self {
         match job::outcome_of(job) {
+            Some(_) if job::result_word(job) == Some(UNKNOWN) => Self::Unknown,
+            Some(_) if job::result_word(job) == Some(JobOutcome::Complete.word()) => Self::Complete,
             Some(JobOutcome::Complete) => Self::Complete,
             Some(JobOutcome::Failed) if step::is_skipped(job) => Self::Skipped,
             Some(JobOutcome::Failed) if step::is_stopped(job) => Self::Stopped,
@@ -211,6 +216,7 @@ impl StepState {
             "Complete" => Self::Complete,
             "Failed" if record.reason == step::STOPPED => Self::Stopped,
             "Failed" => Self::Failed,
+            UNKNOWN => Self::Unknown,
             step::SKIPPED => Self::Skipped,
             _ => Self::Deleted,
         }
@@ -219,7 +225,7 @@ impl StepState {
     /// Whether each retry of the run repeats the step.
     pub fn needs_retry(self) -> bool {
         match self {
-            Self::Failed | Self::Deleted | Self::Stopped | Self::Blocked => true,
+            Self::Failed | Self::Unknown | Self::Deleted | Self::Stopped | Self::Blocked => true,
             Self::Waiting | Self::Running | Self::Complete | Self::Skipped => false,
         }
     }
@@ -228,6 +234,7 @@ impl StepState {
     pub fn summary(steps: &[(&str, Self)]) -> String {
         let words = [
             (Self::Failed, Self::FAILED_LABEL),
+            (Self::Unknown, "unknown:"),
             (Self::Blocked, "blocked:"),
             (Self::Stopped, "stopped:"),
             (Self::Deleted, "deleted:"),
@@ -261,6 +268,8 @@ pub enum RunState {
     Complete,
     /// A step has failed, or was blocked.
     Failed,
+    /// The result of a step is unknown.
+    Unknown,
     /// A step was stopped, or its Job was deleted.
     Stopped,
 }
@@ -271,6 +280,8 @@ impl RunState {
         let has = |wanted| steps.iter().any(|(_, state)| *state == wanted);
         if has(StepState::Waiting) || has(StepState::Running) {
             Self::Running
+        } else if has(StepState::Unknown) {
+            Self::Unknown
         } else if has(StepState::Deleted) || has(StepState::Stopped) || steps.is_empty() {
             Self::Stopped
         } else if has(StepState::Failed) || has(StepState::Blocked) {
@@ -283,7 +294,7 @@ impl RunState {
     /// The state that the condition [`step::RUN_ENDED`] of a Job records.
     pub fn recorded_in(job: &Job) -> Self {
         let reason = step::run_end(job).map(|end| end.reason.as_str());
-        let mut ends = [Self::Complete, Self::Failed, Self::Stopped].into_iter();
+        let mut ends = [Self::Complete, Self::Failed, Self::Unknown, Self::Stopped].into_iter();
         ends.find(|end| Some(end.word()) == reason)
             .unwrap_or(Self::Running)
     }
@@ -294,6 +305,7 @@ impl RunState {
             Self::Running => "Running",
             Self::Complete => "Complete",
             Self::Failed => "Failed",
+            Self::Unknown => UNKNOWN,
             Self::Stopped => "Stopped",
         }
     }

@@ -6,6 +6,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::{Resource, Time};
 
 use crate::kinds::{job, pod};
+use crate::results;
 use crate::state::Snapshot;
 
 /// The condition that keeps a result until the step has succeeded, because its pod may be deleted or belong to an earlier retry.
@@ -23,7 +24,9 @@ const CHARACTER_BYTES_MAX: usize = 4;
 pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<JobCondition> {
     let pods = snapshot.controlled_by::<Pod>(&job.metadata().uid);
     let kept = job::condition(job::status(job), PENDING_RESULT).cloned();
+    let lost = results::lost_pods_of(snapshot, job.metadata());
     kept.into_iter()
+        .chain(lost.iter().filter_map(|lost| lost.step_result.clone()))
         .chain(pods.filter_map(|found| of_pod(found)))
         .max_by_key(|result| result.last_transition_time)
 }

@@ -1,4 +1,4 @@
-//! The problems of a CronJob: it starts no runs, a run hangs, or its last run has failed or was replaced. A run that cannot start is a problem of its Job.
+//! The problems of a CronJob: it starts no runs, a run hangs, or a run has failed or was replaced. A run that cannot start is a problem of its Job.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::scalars::Time;
 
 use super::{BLOCKED, LATE, last_event, of_job};
-use crate::kinds::cron_job::{self, LAST_RESULT_ANNOTATION, last_result};
-use crate::kinds::job;
+use crate::kinds::cron_job::{self, last_result};
 use crate::kinds::problem::{Problem, Severity};
 use crate::pipelines::Membership;
+use crate::results::failed_runs;
 use crate::state::Snapshot;
 
 /// How late a run may start before it counts as missed: time for a change of leader.
@@ -78,28 +78,15 @@ fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Op
 }
 
 fn last_failure(snapshot: &Snapshot, cron_job: &CronJob) -> Option<Problem> {
-    let metadata = cron_job.metadata();
-    let jobs = snapshot.controlled_by::<Job>(&metadata.uid);
-    let ended = jobs.filter_map(|job| Some((job::finished_at(job::status(job))?, job)));
-    let last = ended.max_by_key(|(end, _)| *end);
-    match last_result::recorded(cron_job) {
-        // The Job of the last run is deleted.
-        Some((end, result)) if last.is_none_or(|(kept, _)| kept < end) => {
-            let name = metadata
-                .annotations
-                .get(LAST_RESULT_ANNOTATION)?
-                .rsplit(' ')
-                .next()?;
-            (result == "Failed").then(|| Problem {
-                job: name.to_owned(),
-                ..Problem::new(
-                    Severity::Failed,
-                    result,
-                    &format!("its Job {name} is deleted"),
-                    Some(end),
-                )
+    let run = failed_runs::latest_open(snapshot, cron_job)?;
+    match snapshot.find::<Job>(&cron_job.metadata().namespace, &run.job) {
+        Some(job) => of_job(snapshot, job),
+        None => {
+            let message = format!("its Job {} is deleted", run.job);
+            Some(Problem {
+                job: run.job,
+                ..Problem::new(Severity::Failed, "Failed", &message, run.end_time)
             })
         }
-        _ => of_job(snapshot, last?.1),
     }
 }

@@ -5,9 +5,11 @@ use bosun_proto::network::routed_pod_cidr;
 use bosun_proto::{Resource, Time};
 
 use crate::daily_backups::DailyBackups;
+use crate::event;
 use crate::kinds::node::{self, OUTDATED_SUPERVISOR_ANNOTATION, TUNNEL_CONDITION};
 use crate::kinds::problem::{self, Problem, Severity};
 use crate::state::Snapshot;
+use bosun_proto::network::SETTINGS_NAMESPACE;
 
 /// The reason of a node whose supervisor is from before an upgrade.
 pub const OUTDATED_SUPERVISOR: &str = "OutdatedSupervisor";
@@ -84,4 +86,26 @@ pub(super) fn of_backups(namespace: &Namespace, now: Time) -> Option<Problem> {
     };
     let since = backups.last_time.or(namespace.metadata().creation_timestamp);
     Some(Problem::new(Severity::Failed, "BackupOverdue", &message, since))
+}
+
+/// The reason of a server's Event about its disk.
+pub const DISK_NEARLY_FULL: &str = "DiskNearlyFull";
+/// How often a server repeats that Event while the shortage lasts.
+pub const DISK_WARNING_SECONDS: u32 = 120;
+
+/// That a server has warned of its disk lately. The namespace of the settings stands for the cluster.
+pub(super) fn full_disk(snapshot: &Snapshot, namespace: &Namespace, now: Time) -> Option<Problem> {
+    if namespace.metadata().name != SETTINGS_NAMESPACE {
+        return None;
+    }
+    let recent = Some(now.plus_seconds(-2 * i64::from(DISK_WARNING_SECONDS)));
+    let said = event::of_servers(snapshot)
+        .find(|said| said.reason == DISK_NEARLY_FULL && said.last_timestamp >= recent)?;
+    let message = format!("server {}: {}", said.involved_object.as_ref()?.name, said.message);
+    Some(Problem::new(
+        Severity::Stuck,
+        DISK_NEARLY_FULL,
+        &message,
+        said.last_timestamp,
+    ))
 }

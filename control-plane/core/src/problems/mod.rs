@@ -6,6 +6,7 @@ mod cron_jobs;
 mod evictions;
 mod isolation;
 mod long_runs;
+mod lost_pods;
 mod machines;
 pub mod replicas;
 mod report;
@@ -23,13 +24,15 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 pub use evictions::{EVICTION_LOOP, eviction_loop};
 pub use long_runs::{RUNS_TOO_LONG, too_long_since};
-pub use machines::{OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
+pub use lost_pods::RAN_TWICE;
+pub use machines::{DISK_NEARLY_FULL, DISK_WARNING_SECONDS, OUTDATED_SUPERVISOR, TUNNEL_BLOCKED};
 pub use report::{ProblemEntry, ProblemReport, all};
 pub use workloads::uncreated_pods;
 
 use crate::kinds::pod::NODE_NOT_READY;
 use crate::kinds::problem::{self, Problem, Severity};
 use crate::kinds::{job, node, pod};
+use crate::results;
 use crate::state::Snapshot;
 
 /// At most this many unready pods of one object are looked at.
@@ -59,8 +62,11 @@ fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<
         Object::Job(job) => of_job(snapshot, job),
         Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
         Object::Pod(pod) => of_pod(snapshot, pod),
+        Object::LostPod(lost) => lost_pods::of(snapshot, lost),
         Object::Node(node) => machines::of_node(snapshot, node),
-        Object::Namespace(namespace) => machines::of_backups(namespace, now),
+        Object::Namespace(namespace) => {
+            machines::of_backups(namespace, now).or_else(|| machines::full_disk(snapshot, namespace, now))
+        }
         Object::Deployment(_)
         | Object::ReplicaSet(_)
         | Object::ReplicationController(_)
@@ -90,7 +96,11 @@ pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
 /// Adds to the failure of a Job how its last pod has failed.
 fn with_last_attempt(snapshot: &Snapshot, job: &Job, mut failure: Problem) -> Problem {
     let pods = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
-    let last = problem::decisive_pod(job, pods);
+    // Such a pod shows only that it was given up.
+    let last = problem::decisive_pod(job, pods)
+        .filter(|pod| results::lost_pod_of(snapshot, &pod.metadata().uid).is_none());
+    let last = last.map(|pod| problem::as_it_failed(job, pod));
+    let last = last.as_deref();
     let failed = job::condition(job::status(job), "Failed");
     if let Some(cause) = failed
         .zip(last)
@@ -98,7 +108,7 @@ fn with_last_attempt(snapshot: &Snapshot, job: &Job, mut failure: Problem) -> Pr
     {
         failure.message = cause.message;
     }
-    if let Some(attempt) = last.and_then(|pod| problem::of_pod(pod)) {
+    if let Some(attempt) = last.and_then(problem::of_pod) {
         let detail = if attempt.output.is_some() {
             attempt.detail
         } else {

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::{WAIT_SECONDS, from_first_moment, isolation, may_be_starting, replicas};
 use crate::daily_backups::DailyBackups;
+use crate::kinds::job::lost_work::UNKNOWN;
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
@@ -22,11 +23,12 @@ const ENTRIES_MAX: usize = 500;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.
-const KINDS: [Kind; 13] = [
+const KINDS: [Kind; 14] = [
     Kind::Namespace,
     Kind::Node,
     Kind::CronJob,
     Kind::Job,
+    Kind::LostPod,
     Kind::Deployment,
     Kind::ReplicaSet,
     Kind::ReplicationController,
@@ -187,8 +189,11 @@ fn is_current(object: &Object, problem: &Problem, now: Time) -> bool {
     }
     let kind = object.kind();
     match problem.severity {
+        // The LostPods have that problem, for as long as it lasts.
+        Severity::Failed if problem.reason == UNKNOWN => kind == Kind::LostPod,
         Severity::Failed => {
-            !matches!(kind, Kind::Job | Kind::Pod) || now < problem.since.plus_seconds(FAILURE_SECONDS)
+            !matches!(kind, Kind::Job | Kind::Pod | Kind::LostPod)
+                || now < problem.since.plus_seconds(FAILURE_SECONDS)
         }
         // A claim that waits only repeats the problem of its pod.
         Severity::Waiting if kind == Kind::PersistentVolumeClaim => false,

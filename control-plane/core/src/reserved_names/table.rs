@@ -70,6 +70,7 @@ pub const NAMES: &[ReservedName] = &[
     row("bosun.dev/FromImage", Condition(&[Pod]), Agents, "Whether the pod runs from its images, on a `mixed` or `builtin` node"),
     row("bosun.dev/Paused", Condition(&[Pod]), Agents, "When the pod was paused, because its node was cut off"),
     row("bosun.dev/NeedsIsolation", Other("A pod's conditions, as sent to its agent"), Servers, "The pod must not run as a host process"),
+    row("bosun.dev/EndWanted", Other("A pod's conditions, as sent to its agent"), Servers, "The pod was given up, and the servers ask how it has ended"),
     row("bosun.dev/NoRuntimeHandler", Other("A pod's conditions, as sent to its agent"), Servers, "Why the node cannot run the pod as its RuntimeClass asks"),
     // Volumes
     row("bosun.dev/filled", CLAIM, Users, "`true` tells `depends-on` that the claim has its data"),
@@ -127,6 +128,8 @@ pub const NAMES: &[ReservedName] = &[
     row("bosun.dev/TunnelBlocked", Condition(&[Node]), Agents, "No other node answers probes through the tunnel"),
     row("bosun.dev/UnknownPods", Condition(&[Node]), Servers, "Since a restore of the cluster, the node may run pods that the servers do not know"),
     row("bosun.dev/UnknownDirectories", Condition(&[Node]), Servers, "Since a restore of the cluster, the node has not reported the directories of its volumes"),
+    row("bosun.dev/LostPods", Condition(&[Node]), Servers, "The node is back, and gets no pod until it has told how its lost pods have ended"),
+    row("bosun.dev/lost-pods", Other("A taint of a Node"), Servers, "Follows from the condition `LostPods`"),
     row("bosun.dev/DirectoriesLost", Condition(&[Namespace]), Servers, "On `kube-system`, a node with `UnknownDirectories` was deleted or replaced"),
     row("bosun.dev/creates-repository", Label(Pod), Users, "The repository that the pod creates. Only one such pod runs at a time"),
     row("bosun.dev/builtin-runtime", Feature, Agents, "The node has the runtime `builtin`"),
@@ -143,6 +146,7 @@ pub const NAMES: &[ReservedName] = &[
     row("bosun.dev/clones-and-ephemeral-volumes", Feature, Agents, "The agent makes clones, and finds the claims of `ephemeral` volumes"),
     row("bosun.dev/releases-volumes", Feature, Agents, "The agent answers orders to release volumes"),
     row("bosun.dev/ephemeral-containers", Feature, Agents, "The agent runs ephemeral containers"),
+    row("bosun.dev/reports-lost-pods", Feature, Agents, "The agent asks before it starts a pod without retries, and answers for lost pods"),
     row("bosun.dev/node-loss-policies", Feature, Agents, "The agent follows `status.onNodeLoss` of pods"),
     // Other kinds
     row("bosun.dev/aliases", Annotation(&[Service]), Users, "More names of the Service in its namespace"),

@@ -44,6 +44,7 @@ use super::write::{Command, Write};
 /// Pods have `status.usage`, and Notifications may quote output. Leaders obey parameters and maintenance windows, and account for due times.
 /// 10: servers confine the pods of callers without full control, and keep pods from running without the isolation that they ask for.
 /// Volumes have `status.deletedClaim` and `generationBeforeRestore`. A pod that names the taint of a cordon may be bound to such a node.
+/// LostPods, `status.lostWork` of Jobs, `status.failedRuns` of CronJobs, and the permission to start in `status.onNodeLoss`.
 pub const ENTRY_FORMAT: u32 = 10;
 
 /// From this format on, writes leave out parts of objects.

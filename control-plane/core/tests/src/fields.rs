@@ -50,9 +50,10 @@ const RIGHTS: &[Rights] = &[
     },
     Rights {
         component: "job-controller",
-        creates: &[Kind::Pod],
+        creates: &[Kind::Pod, Kind::LostPod],
         removes: Some(&[Kind::Pod]),
         changes: &[
+            (Some(Kind::LostPod), &["counted", "repeated"]),
             (Some(Kind::Job), &["status"]),
             (Some(Kind::Pod), ENDING),
             (Some(Kind::Pod), OWNERS),
@@ -170,13 +171,13 @@ const RIGHTS: &[Rights] = &[
     Rights {
         component: "ttl-controller",
         creates: &[],
-        removes: Some(&[Kind::Job, Kind::Event, Kind::Invitation]),
+        removes: Some(&[Kind::Job, Kind::Event, Kind::Invitation, Kind::LostPod]),
         changes: &[(Some(Kind::Job), ENDING), (Some(Kind::Event), ENDING)],
         counts: false,
     },
     Rights {
         component: "garbage-collector",
-        creates: &[],
+        creates: &[Kind::LostPod],
         removes: None,
         // No other component reports that pods whose node does not exist are lost.
         changes: &[(None, ENDING), (None, OWNERS), (Some(Kind::Pod), &["status"])],
@@ -194,7 +195,7 @@ const RIGHTS: &[Rights] = &[
     },
     Rights {
         component: "node-controller",
-        creates: &[],
+        creates: &[Kind::LostPod],
         removes: Some(&[Kind::Pod]),
         changes: &[
             (
@@ -223,7 +224,7 @@ const RIGHTS: &[Rights] = &[
     },
     Rights {
         component: "taint-eviction-controller",
-        creates: &[],
+        creates: &[Kind::LostPod],
         removes: Some(&[Kind::Pod]),
         changes: &[(Some(Kind::Pod), &["status"]), (Some(Kind::Pod), ENDING)],
         counts: true,

@@ -254,6 +254,9 @@ impl Operations {
     }
 }
 
+/// A page with a limit ends after this many bytes. With one more object, it stays below the 4 MiB that gRPC clients accept by default.
+const PAGE_BYTES_MAX: usize = 2 << 20;
+
 /// A page of objects as they are stored. It does not select by the content of custom objects.
 pub(super) fn page(
     snapshot: &Snapshot,
@@ -263,8 +266,12 @@ pub(super) fn page(
 ) -> Page {
     let version = start.map_or(snapshot.version(), |start| start.version);
     let mut matching = selection.stored(snapshot, start.map(|start| &start.after));
-    let limit = if limit == 0 { usize::MAX } else { limit };
-    let items: Vec<Object> = matching.by_ref().take(limit).cloned().collect();
+    let (mut items, mut bytes) = (Vec::<Object>::new(), 0);
+    while limit == 0 || (items.len() < limit && bytes < PAGE_BYTES_MAX) {
+        let Some(object) = matching.next() else { break };
+        bytes += if limit == 0 { 0 } else { object.encoded_len() };
+        items.push(object.clone());
+    }
     let remaining = match start.and_then(|start| start.remaining) {
         None => matching.count(),
         Some(before) => matching

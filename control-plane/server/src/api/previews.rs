@@ -23,6 +23,8 @@ use crate::replica::Freshness;
 const EACH_NODE_TIME: Duration = Duration::from_secs(2);
 /// The time for the nodes that a request names.
 const NAMED_NODES_TIME: Duration = Duration::from_secs(10);
+/// This many rounds of the trials get the longer time, so that a busy server still checks a small cluster.
+const ROUNDS_MIN: u32 = 1_000;
 /// How long a request waits for earlier ones.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A server that has not answered the leader for this long counts as dead already.
@@ -70,7 +72,7 @@ impl Operations {
         let work = move || {
             // The turn ends with the work, also if the client has gone.
             let _turn = turn;
-            let deadline = clock.instant() + time;
+            let (start, rounds) = (clock.instant(), std::cell::Cell::new(0));
             let question = WhatIf {
                 snapshot: &snapshot,
                 now,
@@ -81,7 +83,16 @@ impl Operations {
                     (request.namespace.is_empty() || request.namespace == namespace)
                         && authorization.may_list(&snapshot, kind, namespace)
                 },
-                has_time: &|| clock.instant() < deadline,
+                has_time: &|| {
+                    rounds.set(rounds.get() + 1);
+                    clock.instant()
+                        < start
+                            + if rounds.get() < ROUNDS_MIN {
+                                NAMED_NODES_TIME
+                            } else {
+                                time
+                            }
+                },
             };
             if request.nodes.is_empty() {
                 Ok(question.each_dies())

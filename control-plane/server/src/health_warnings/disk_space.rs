@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::event;
+use bosun_core::problems::{DISK_NEARLY_FULL, DISK_WARNING_SECONDS};
 use bosun_host::Space;
 use bosun_proto::Object;
 use bosun_proto::api::CreateRequest;
@@ -19,8 +20,8 @@ use crate::caller::{Caller, CallsFor, Requester};
 
 /// How often a server looks.
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// How often a warning is repeated. Events are deleted after as long.
-const REPEAT_INTERVAL: Duration = Duration::from_hours(1);
+/// How often a warning is repeated. `bosun status` shows it for a little longer.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(DISK_WARNING_SECONDS as u64);
 
 impl HealthWarnings {
     /// Starts to watch the disk with the data directory, until `end`. `objects` stores the Event.
@@ -50,7 +51,11 @@ impl HealthWarnings {
     async fn disk_space(&self) -> Option<Space> {
         let host = &self.server.host;
         let (disk, directory) = (Arc::clone(&host.disk), self.server.data_directory.clone());
-        let look = move || disk.space(&directory);
+        // The records of Jobs may have a file system of their own.
+        let look = move || match disk.space(&directory.join(crate::job_records::DIRECTORY)) {
+            Ok(of_records) if shortage(of_records).is_some() => Ok(of_records),
+            Ok(_) | Err(_) => disk.space(&directory),
+        };
         host.workers.run("disk-space", look).await.ok()?.ok()
     }
 
@@ -66,7 +71,7 @@ impl HealthWarnings {
             shortage,
             "the disk of this server is nearly full: free some space, because the server stops when it cannot write"
         );
-        self.record_warning("DiskNearlyFull", message, objects).await;
+        self.record_warning(DISK_NEARLY_FULL, message, objects).await;
     }
 
     /// Stores an Event about this server, if a leader takes it.

@@ -12,6 +12,7 @@ use bosun_proto::records_v1::JobRecord;
 use futures::future::join_all;
 use tokio::time::sleep;
 
+use super::uid;
 use super::{JobRecords, LATEST_WAIT_MAX};
 use crate::record_files::{FileRecord, RecordFiles};
 use crate::retained_logs::PeerChannel;
@@ -26,8 +27,6 @@ const ANSWER_TIMEOUT: Duration = LATEST_WAIT_MAX.saturating_add(Duration::from_s
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// At most this many records of each server are in memory at once: a few megabytes.
 const PAGE_RECORDS_MAX: u32 = 5_000;
-/// At most this many records are written at once. Old records are removed by the file, so no file may have most of them.
-const WRITTEN_RECORDS_MAX: usize = 1_000;
 
 impl JobRecords {
     /// Records the Jobs that ended after `version`, although the history no longer has all changes since then. Returns the
@@ -133,25 +132,25 @@ async fn find(
     Some(answer.ok()?.ok()?.into_inner())
 }
 
-/// Keeps the records of Jobs of which the files have none yet.
+/// Keeps the records of Jobs of which the files have none yet, and later corrections.
 fn keep_new(files: &mut RecordFiles<JobRecord>, mut records: Vec<JobRecord>, now: WallTime) {
     let jobs: BTreeSet<u64> = records.iter().map(|record| record.keys()[0]).collect();
-    let mut known = BTreeSet::new();
+    let mut known = BTreeMap::new();
     files.read_newest(
         |[job, _]| jobs.contains(job),
         |record| {
-            known.insert(uid(&record).to_owned());
+            known
+                .entry(uid(&record).to_owned())
+                .or_insert((version_of(&record), record.lost_work));
             ControlFlow::Continue(())
         },
     );
-    records.retain(|record| !known.contains(uid(record)));
-    for part in records.chunks(WRITTEN_RECORDS_MAX) {
-        files.keep(part, now);
-    }
-}
-
-fn uid(record: &JobRecord) -> &str {
-    record.metadata.as_ref().map_or("", |metadata| &metadata.uid)
+    records.retain(|record| {
+        known.get(uid(record)).is_none_or(|(version, work)| {
+            *version < version_of(record) && record.lost_work.is_some() && *work != record.lost_work
+        })
+    });
+    files.keep(&records, now);
 }
 
 #[cfg(test)]
@@ -174,7 +173,7 @@ mod tests {
                 })
                 .collect(),
             more,
-            has_due_times: false,
+            ..FindJobRecordsResponse::default()
         };
         for (answers, expected) in [
             (vec![], None),

@@ -9,12 +9,13 @@ mod selection;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::job_records::{ended_since, version_of};
+use bosun_core::job_records::{KEPT_SECONDS, changed_jobs, correct, ended_since, forgotten, version_of};
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::Key;
@@ -29,9 +30,11 @@ use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
 use crate::shared_value::SharedValue;
 
+/// Their directory, below the data directory.
+pub(crate) const DIRECTORY: &str = "job-records";
 /// How much a server keeps of the Jobs of CronJobs, and as much again of all others.
 const LIMITS: Retention = Retention {
-    age: Duration::from_hours(365 * 24),
+    age: Duration::from_secs(KEPT_SECONDS.cast_unsigned()),
     bytes: 32 << 20,
 };
 /// Changes add up for this long before they are searched for Jobs that have ended.
@@ -51,6 +54,10 @@ impl FileRecord for JobRecord {
         let (namespace, name) = namespace_and_name(self);
         [hash(&[namespace, name]), hash(&[namespace, &self.cron_job])]
     }
+
+    fn stand_in(removed: &[Self]) -> Option<Self> {
+        forgotten(removed)
+    }
 }
 
 fn namespace_and_name(record: &JobRecord) -> (&str, &str) {
@@ -58,6 +65,10 @@ fn namespace_and_name(record: &JobRecord) -> (&str, &str) {
         Some(metadata) => (&metadata.namespace, &metadata.name),
         None => ("", ""),
     }
+}
+
+fn uid(record: &JobRecord) -> &str {
+    record.metadata.as_ref().map_or("", |metadata| &metadata.uid)
 }
 
 type Store = Arc<RecordStore<JobRecord>>;
@@ -78,7 +89,7 @@ pub(crate) struct JobRecords {
 impl JobRecords {
     /// Uses the files below the data directory. Reads and records nothing yet.
     pub(crate) fn new(host: &Host, replica: &Replica, data_directory: &Path, others: PeerServers) -> Self {
-        let directory = data_directory.join("job-records");
+        let directory = data_directory.join(DIRECTORY);
         let store = |name: &str| Arc::new(RecordStore::new(host, directory.join(name), LIMITS));
         Self {
             host: host.clone(),
@@ -122,14 +133,24 @@ impl JobRecords {
             let snapshot = snapshots.borrow_and_update().clone();
             let version = snapshot.version();
             let ended = ended_since(&snapshot, reached, self.replica.now());
+            let corrections = self.corrections(&snapshot, reached).await;
             // As long as it exists, changes copy the parts of the state that they replace.
             drop(snapshot);
-            if let Ok(records) = ended {
+            if let Ok(mut records) = ended {
+                records.extend(corrections);
+                records.sort_by_key(version_of);
                 self.keep(records).await;
                 // After a start, the state may be older than the latest record for a moment.
                 reached = reached.max(version);
             } else {
-                reached = self.catch_up(reached).await;
+                let missed = reached;
+                reached = self.catch_up(missed).await;
+                // Only now are all the records here that may need a correction.
+                let mut corrections = self.corrections(&self.replica.snapshot(), missed).await;
+                for record in &mut corrections {
+                    record.metadata.get_or_insert_default().resource_version = reached.to_string();
+                }
+                self.keep(corrections).await;
             }
             self.recorded.send_replace(reached);
             sleep(REST).await;
@@ -137,6 +158,40 @@ impl JobRecords {
                 return;
             }
         }
+    }
+
+    /// The records that LostPods have changed after this version. Each supersedes the stored record of its Job.
+    async fn corrections(&self, snapshot: &SharedValue<Snapshot>, version: u64) -> Vec<JobRecord> {
+        let changed = changed_jobs(snapshot, version).into_iter();
+        let changed: BTreeMap<u64, u64> = changed
+            .map(|(job, version)| (hash(&[&job.namespace, &job.name]), version))
+            .collect();
+        let mut corrections = Vec::new();
+        for store in [&self.of_cron_jobs, &self.of_other_jobs]
+            .into_iter()
+            .filter(|_| !changed.is_empty())
+        {
+            let (changed, snapshot) = (changed.clone(), snapshot.clone());
+            let found = store.with(move |files| {
+                let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
+                files.read_newest(
+                    |[job, _]| changed.contains_key(job),
+                    |stored| {
+                        let mut record = stored.clone();
+                        correct(&snapshot, &mut record);
+                        if seen.insert(uid(&stored).to_owned()) && record != stored {
+                            record.metadata.get_or_insert_default().resource_version =
+                                changed[&stored.keys()[0]].to_string();
+                            found.push(record);
+                        }
+                        ControlFlow::Continue(())
+                    },
+                );
+                found
+            });
+            corrections.extend(found.await.unwrap_or_default());
+        }
+        corrections
     }
 
     /// The version of the state at which the last recorded Job has ended.

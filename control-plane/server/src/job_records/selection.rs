@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use bosun_core::job_records::{open_records, version_of};
+use bosun_core::job_records::{FORGOTTEN, open_records, version_of};
 use bosun_core::state::Snapshot;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Resource, Time};
 
-use super::namespace_and_name;
+use super::{namespace_and_name, uid};
 use crate::record_files::{FileRecord, RecordFiles, hash};
 
 /// At most this many records are in one answer.
@@ -34,19 +34,29 @@ pub(super) fn find(files: &RecordFiles<JobRecord>, wanted: &FindJobRecordsReques
     let oldest = wanted.since.map(|since| since.plus_seconds(-CLOCK_ERROR_SECONDS));
     let mut stretches = BTreeSet::new();
     let mut counts = BTreeMap::<u64, u32>::new();
+    let mut corrected = BTreeSet::new();
     files.read_newest(has_keys, |record| {
-        // A stretch of due times may be recorded long after its end.
+        // A stretch of due times may be recorded long after its end, and so may a correction.
         if version_of(&record) <= wanted.after_version
-            || (record.due_times.is_none() && record.end_time < oldest)
+            || (record.due_times.is_none() && record.lost_work.is_none() && record.end_time < oldest)
         {
             return ControlFlow::Break(());
         }
-        if version_of(&record) > wanted.until_version || !is_selected(&record, wanted) {
+        if version_of(&record) > wanted.until_version || corrected.contains(uid(&record)) {
+            return ControlFlow::Continue(());
+        }
+        if record.lost_work.is_some() {
+            corrected.insert(uid(&record).to_owned());
+        }
+        if !is_selected(&record, wanted) {
             return ControlFlow::Continue(());
         }
         let [_, cron_job] = record.keys();
         // The later record of a stretch has extended this one.
-        if record.due_times.is_some() && !stretches.insert((cron_job, record.due_time.clone())) {
+        let is_stretch = record.due_times.is_some() && record.result != FORGOTTEN;
+        if (is_stretch && !stretches.insert((cron_job, record.due_time.clone())))
+            || !is_on_page(&record, wanted)
+        {
             return ControlFlow::Continue(());
         }
         let count = counts.entry(cron_job).or_default();
@@ -54,7 +64,8 @@ pub(super) fn find(files: &RecordFiles<JobRecord>, wanted: &FindJobRecordsReques
         if wanted.limit_per_cron_job != 0 && *count > wanted.limit_per_cron_job {
             return ControlFlow::Continue(());
         }
-        if found.records.len() == limit {
+        // `merge` orders the records of one version, so it needs all of them.
+        if found.records.len() >= limit && found.records.last().map(version_of) != Some(version_of(&record)) {
             found.more = true;
             return ControlFlow::Break(());
         }
@@ -71,7 +82,7 @@ pub(super) fn open(snapshot: &Snapshot, wanted: &FindJobRecordsRequest, now: Tim
         .all::<CronJob>(namespace)
         .filter(|found| wanted.cron_job.is_empty() || wanted.cron_job == found.metadata().name)
         .flat_map(|found| open_records(snapshot, found, now))
-        .filter(|record| is_selected(record, wanted));
+        .filter(|record| is_selected(record, wanted) && is_on_page(record, wanted));
     FindJobRecordsResponse {
         records: records.take(FOUND_MAX + 1).collect(),
         ..FindJobRecordsResponse::default()
@@ -88,11 +99,28 @@ pub(super) fn merge(
         merged.more |= answer.more;
         merged.records.extend(answer.records);
     }
-    merged.records.sort_by_key(|record| Reverse(version_of(record)));
+    merged
+        .records
+        .sort_by_cached_key(|record| Reverse(position(record)));
     let limit = limit(wanted);
     merged.more |= merged.records.len() > limit;
     merged.records.truncate(limit);
+    merged.next_page_token = merged
+        .records
+        .last()
+        .filter(|_| merged.more)
+        .map(position)
+        .unwrap_or_default();
     merged
+}
+
+/// A text that sorts like the records. It is also the token of the page after this record.
+fn position(record: &JobRecord) -> String {
+    format!("{:020}/{}", version_of(record), uid(record))
+}
+
+fn is_on_page(record: &JobRecord, wanted: &FindJobRecordsRequest) -> bool {
+    wanted.page_token.is_empty() || position(record) < wanted.page_token
 }
 
 fn limit(wanted: &FindJobRecordsRequest) -> usize {

@@ -8,6 +8,7 @@ use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::ObjectMeta;
 
 use super::*;
+use crate::record_files::RecordFiles;
 use crate::replica::test_replica::{leading, write};
 
 fn metadata(name: &str, namespace: &str) -> ObjectMeta {
@@ -134,7 +135,7 @@ async fn records_wait_while_the_disk_is_full() {
 fn records_survive_a_power_failure() {
     let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     let directory = Path::new("/data/job-records/of-cron-jobs");
-    let open = || crate::record_files::RecordFiles::open(Arc::clone(&host.disk), directory, LIMITS);
+    let open = || RecordFiles::open(Arc::clone(&host.disk), directory, LIMITS);
     for name in ["first", "second"] {
         let record = JobRecord {
             metadata: Some(metadata(name, "default")),
@@ -211,4 +212,104 @@ async fn a_closed_store_has_finished_the_work_of_a_cancelled_caller() {
     release.send(()).unwrap();
     closing.await;
     assert_eq!(store.with(|_| ()).await, None);
+}
+
+fn numbered(cron_job: &str, number: i64, version: i64) -> JobRecord {
+    JobRecord {
+        metadata: Some(ObjectMeta {
+            resource_version: version.to_string(),
+            ..metadata(&format!("{cron_job}-{number}"), "default")
+        }),
+        cron_job: cron_job.to_owned(),
+        due_time: bosun_proto::Time::from_seconds(number).to_string(),
+        message: "x".repeat(200),
+        ..JobRecord::default()
+    }
+}
+
+fn all_of(files: &RecordFiles<JobRecord>, mut wanted: FindJobRecordsRequest) -> Vec<JobRecord> {
+    wanted.until_version = u64::MAX;
+    let mut all = Vec::new();
+    loop {
+        let page = selection::merge(vec![selection::find(files, &wanted)], &wanted);
+        all.extend(page.records);
+        wanted.page_token = page.next_page_token;
+        if !page.more {
+            return all;
+        }
+    }
+}
+
+#[test]
+fn pages_have_each_job_once_with_its_latest_correction() {
+    let (host, _disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let mut files = RecordFiles::open(Arc::clone(&host.disk), Path::new("/records"), LIMITS);
+    let mut records: Vec<JobRecord> = (0..20)
+        .map(|number| numbered("c", number, 1 + number / 7))
+        .collect();
+    for (version, result) in [(4, "Unknown"), (5, "Complete")] {
+        records.push(JobRecord {
+            result: result.to_owned(),
+            lost_work: Some(bosun_proto::batch_v1::LostWork::default()),
+            ..numbered("c", 2, version)
+        });
+    }
+    files.keep(&records, WallTime::UNIX_EPOCH);
+    let found = |limit, result: &str| {
+        let wanted = FindJobRecordsRequest {
+            limit,
+            result: result.to_owned(),
+            ..FindJobRecordsRequest::default()
+        };
+        all_of(&files, wanted)
+    };
+    assert_eq!(
+        (
+            found(0, "").len(),
+            found(0, "Unknown").len(),
+            found(0, "Complete").len()
+        ),
+        (20, 0, 1)
+    );
+    for limit in 1..9 {
+        assert_eq!(found(limit, ""), found(0, ""));
+    }
+}
+
+#[test]
+fn a_busy_cron_job_pushes_out_only_its_own_records_and_a_full_disk_none() {
+    let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let limits = Retention {
+        bytes: 64 << 10,
+        ..LIMITS
+    };
+    let open = || RecordFiles::open(Arc::clone(&host.disk), Path::new("/records"), limits);
+    let mut files = open();
+    for number in 0..1_000 {
+        let name = if number < 14 { "nightly" } else { "busy" };
+        files.keep(&[numbered(name, number, number + 1)], WallTime::UNIX_EPOCH);
+    }
+    let of = |cron_job: &str| {
+        let wanted = FindJobRecordsRequest {
+            namespace: "default".to_owned(),
+            cron_job: cron_job.to_owned(),
+            with_due_times: true,
+            ..FindJobRecordsRequest::default()
+        };
+        all_of(&open(), wanted)
+    };
+    let busy = of("busy");
+    let counts = busy
+        .iter()
+        .map(|record| record.due_times.as_ref().map_or(1, |stretch| stretch.count));
+    assert_eq!((of("nightly").len(), counts.sum::<i64>()), (14, 986));
+    assert_eq!(busy.last().unwrap().result, bosun_core::job_records::FORGOTTEN);
+    assert!(busy.len() < 300);
+
+    disk.set_capacity(Some(disk.used()));
+    for number in 1_000..1_300 {
+        files.keep(&[numbered("busy", number, number + 1)], WallTime::UNIX_EPOCH);
+    }
+    assert_eq!(of("nightly").len(), 14);
+    assert!(of("busy").ends_with(&busy));
 }

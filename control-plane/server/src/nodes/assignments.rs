@@ -3,15 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bosun_core::admission::lost_pods;
 use bosun_core::admission::{pod_security, priority};
 use bosun_core::isolation_gaps;
+use bosun_core::kinds::lost_pod;
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
+use bosun_core::results;
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::{ContainerStatus, Node, Pod, PodCondition};
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_proto::node_loss::NODE_LOST;
+use bosun_proto::node_loss::{END_WANTED, permitted_boot};
 use bosun_proto::pod_runtime::{NEEDS_ISOLATION, NO_RUNTIME_HANDLER};
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::{Object, Resource};
 
 use super::node_changes::Changes;
@@ -24,8 +29,12 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
     let pods = snapshot
         .pods_on(node)
         .filter(|pod| !pod::awaits_node_admission(pod));
-    let (finished, others): (Vec<_>, Vec<_>) =
+    let (finished, mut others): (Vec<_>, Vec<_>) =
         pods.partition(|pod| pod::is_finished(pod) && has_ended_by_itself(pod));
+    let deleted =
+        results::awaited_from(snapshot, node).filter(|lost| snapshot.by_uid(&lost.pod_uid).is_none());
+    let outlines: Vec<Arc<Pod>> = deleted.map(|lost| Arc::new(lost_pods::outline(lost))).collect();
+    others.extend(&outlines);
     let finished_uids: Vec<String> = finished.iter().map(|pod| pod.metadata().uid.clone()).collect();
     let stored = snapshot.find::<Node>("", node);
     let empty_part = FullSet {
@@ -50,12 +59,19 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
 }
 
 /// The messages with these changes.
-pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> Vec<Assignments> {
+pub(super) fn increments(snapshot: &Snapshot, node: &str, mut changes: Changes) -> Vec<Assignments> {
+    let mut outlines = Vec::new();
+    changes.removed_uids.retain(|uid| {
+        let awaited = awaited(snapshot, uid);
+        outlines.extend(awaited.map(|lost| Arc::new(lost_pods::outline(lost))));
+        awaited.is_none()
+    });
     let pods: Vec<&Arc<Pod>> = changes
         .pods
         .iter()
         .filter_map(|key| snapshot.find_key::<Pod>(key))
         .filter(|pod| pod::spec(pod).node_name == node && !pod::awaits_node_admission(pod))
+        .chain(&outlines)
         .collect();
     let priority_without_class = priority::without_class(snapshot);
     let mut messages: Vec<Assignments> = pods
@@ -89,7 +105,8 @@ fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
         pod_security::needs_isolation(snapshot, &pod.metadata().namespace, pod.metadata.as_ref());
     let isolation = needs_isolation.then(|| (NEEDS_ISOLATION, String::new()));
     let handler = isolation_gaps::why_not_started(snapshot, &pod).map(|why| (NO_RUNTIME_HANDLER, why));
-    for (condition, message) in isolation.into_iter().chain(handler) {
+    let question = awaited(snapshot, &pod.metadata().uid).map(|lost| (END_WANTED, lost.boot.clone()));
+    for (condition, message) in isolation.into_iter().chain(handler).chain(question) {
         pod.status.get_or_insert_default().conditions.push(PodCondition {
             r#type: condition.to_owned(),
             status: "True".to_owned(),
@@ -98,6 +115,11 @@ fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
         });
     }
     pod
+}
+
+/// The LostPod of a pod for which its node has not answered.
+fn awaited<'a>(snapshot: &'a Snapshot, pod_uid: &str) -> Option<&'a Arc<LostPod>> {
+    results::lost_pod_of(snapshot, pod_uid).filter(|lost| lost_pod::end(lost).is_none())
 }
 
 /// Which of an agent's paused pods will never go on. Each uid comes with a version of the state that has the pod, because a server
@@ -164,6 +186,7 @@ fn concerns_agent(old: &Pod, new: &Pod) -> bool {
         || old_metadata.deletion_grace_period_seconds != new_metadata.deletion_grace_period_seconds
         || old_metadata.labels != new_metadata.labels
         || old_metadata.annotations != new_metadata.annotations
+        || permitted_boot(old) != permitted_boot(new)
         // The owner can decide whether the pod is fenced.
         || old_metadata.owner_references != new_metadata.owner_references
         || (pod::is_finished(new) && !pod::is_finished(old) && !has_ended_by_itself(new))

@@ -1,10 +1,13 @@
 //! Reports of agents become transactions: one for each pod, and all of a report in one group.
 
+use bosun_core::admission::lost_pods;
 use bosun_core::admission::{csi_report, node_pressure, pod_status, reported_times, volume_report};
 use bosun_core::event;
+use bosun_core::kinds::lost_pod;
 use bosun_core::kinds::pod;
 use bosun_core::plan::{Note, Plan};
 use bosun_core::refusal::Refusal;
+use bosun_core::results;
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_core::volumes::holders;
 use bosun_proto::core_v1::{NodeCondition, Pod};
@@ -49,7 +52,7 @@ pub(super) async fn process(
     let pods = request
         .pods
         .into_iter()
-        .map(|report| process_pod(replica, node, report, &request.conditions, &check_session));
+        .map(|report| process_pod(replica, node, report, &check_session));
     let events =
         stream::iter(events).for_each_concurrent(EVENTS_AT_ONCE_MAX, |report| record(replica, node, report));
     let warnings = stream::iter(request.network_warnings)
@@ -117,7 +120,6 @@ async fn process_pod(
     replica: &Replica,
     node: &str,
     report: PodReport,
-    conditions: &[NodeCondition],
     check_session: &impl Fn() -> Result<(), Status>,
 ) -> Result<Option<String>, Status> {
     let key = Key::new(Kind::Pod, &report.namespace, &report.name);
@@ -125,13 +127,29 @@ async fn process_pod(
         let stored = snapshot
             .find_key::<Pod>(&key)
             .filter(|stored| stored.metadata().uid == report.uid && pod::spec(stored).node_name == node);
-        let Some(stored) = stored else {
-            return (Vec::new(), (Some(report.uid.clone()), None));
-        };
         let status = report.status.clone().unwrap_or_default();
-        let warning = node_pressure::success_during_shutdown(snapshot, stored, &status, conditions)
-            .or_else(|| pod_status::success_after_loss(snapshot, stored, &status));
-        let writes = pod_status::report(snapshot, stored, status, report.stopped, replica.now());
+        let awaited = results::lost_pod_of(snapshot, &report.uid)
+            .filter(|lost| lost.node == node && lost_pod::end(lost).is_none());
+        let answer = awaited.filter(|_| report.stopped);
+        let mut writes = Vec::from_iter(
+            answer.map(|lost| lost_pods::answer(snapshot, lost, status.clone(), replica.now())),
+        );
+        let Some(stored) = stored else {
+            // The agent keeps the evidence until it has answered.
+            let is_unknown = awaited.is_none() || report.stopped;
+            return (writes, (is_unknown.then(|| report.uid.clone()), None));
+        };
+        if let Some(permission) = pod_status::permit(stored, &report.asks_to_start_in) {
+            return (vec![permission], (None, None));
+        }
+        let warning = pod_status::success_after_loss(snapshot, stored, &status);
+        writes.extend(pod_status::report(
+            snapshot,
+            stored,
+            status,
+            report.stopped,
+            replica.now(),
+        ));
         (writes, (None, warning))
     };
     let too_fast = || format!("{key} changes too fast to update its status");

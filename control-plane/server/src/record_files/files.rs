@@ -4,7 +4,7 @@
 //! Many records share a file and, if they are durable, a sync. A file and two syncs for each of thousands of short pods would slow
 //! down the raft log on the same disk. Checksums reveal records that are incomplete after a power failure.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::ops::ControlFlow;
@@ -29,6 +29,11 @@ pub(crate) trait FileRecord: Message + Clone + Default + 'static {
 
     /// Hashes of the names by which records are found. To save memory, only the record has the names.
     fn keys(&self) -> [u64; 2];
+
+    /// The record that says that these durable records were removed. They have the same second key, and the oldest comes first.
+    fn stand_in(_removed: &[Self]) -> Option<Self> {
+        None
+    }
 }
 
 /// The files with records of one sort, and their index.
@@ -84,6 +89,42 @@ impl RecordFile {
             bytes: self.length,
             records: self.records.len(),
         }
+    }
+
+    /// Its records, by their offsets.
+    fn read_all<R: FileRecord>(&self, disk: &dyn Disk) -> io::Result<BTreeMap<u64, R>> {
+        let records = frame::decode_all::<R>(&disk.read(&self.path)?.into())
+            .0
+            .into_iter();
+        Ok(records
+            .map(|(position, record)| (position.offset, record))
+            .collect())
+    }
+
+    /// Writes the file again without the records at these offsets. The last removed record of a key gives its place to the stand-in of
+    /// that key, if there still is one.
+    fn remove_records<R: FileRecord>(
+        &mut self,
+        disk: &dyn Disk,
+        offsets: &[u64],
+        stand_ins: &mut BTreeMap<u64, R>,
+    ) -> io::Result<()> {
+        let mut kept = self.read_all::<R>(disk)?;
+        for offset in offsets.iter().rev() {
+            let stand_in = kept
+                .remove(offset)
+                .and_then(|removed| stand_ins.remove(&removed.keys()[1]));
+            kept.extend(stand_in.map(|record| (*offset, record)));
+        }
+        let mut buffer = Vec::new();
+        let stored = kept
+            .values()
+            .filter_map(|record| Some(StoredRecord::of(record, frame::encode(&mut buffer, 0, record)?)));
+        let records = stored.collect();
+        disk.write_atomically(&self.path, &buffer)?;
+        self.records = records;
+        self.length = buffer.len() as u64;
+        Ok(())
     }
 }
 
@@ -157,21 +198,33 @@ impl<R: FileRecord> RecordFiles<R> {
             self.complete_since = Some(now);
             return;
         }
-        match self.try_keep(records, now) {
-            Ok(()) => self.failing = false,
-            Err(error) => {
-                // Logged only once until a write succeeds.
-                if !self.failing {
-                    let directory = self.directory.display();
-                    tracing::warn!(%directory, %error, "cannot keep records of ended containers or Jobs");
-                }
-                self.failing = true;
-                if R::IS_DURABLE && error.kind() == io::ErrorKind::StorageFull {
-                    self.unwritten = records.to_vec();
-                } else {
-                    self.complete_since = Some(now);
-                }
+        let mut rest = records;
+        while !rest.is_empty() {
+            // Old records are removed by the file, so no file may have most of them.
+            let (part, later) = rest.split_at(count_within(rest, self.limits.file_bytes()).max(1));
+            if let Err(error) = self.try_keep(part, now) {
+                return self.fail(rest, &error, now);
             }
+            rest = later;
+        }
+        self.failing = false;
+    }
+
+    fn fail(&mut self, records: &[R], error: &io::Error, now: WallTime) {
+        // Logged only once until a write succeeds.
+        if !std::mem::replace(&mut self.failing, true) {
+            let directory = self.directory.display();
+            tracing::warn!(%directory, %error, "cannot keep records of ended containers or Jobs");
+        }
+        if R::IS_DURABLE && error.kind() == io::ErrorKind::StorageFull {
+            self.unwritten = records[..count_within(records, self.limits.bytes)].to_vec();
+        }
+        let lost = records.len() - self.unwritten.len();
+        if lost > 0 {
+            self.complete_since = Some(now);
+        }
+        if lost > 0 && R::IS_DURABLE {
+            tracing::error!(lost, %error, "records of Jobs are lost");
         }
     }
 
@@ -183,10 +236,13 @@ impl<R: FileRecord> RecordFiles<R> {
             .map(|record| frame::encode(&mut buffer, 0, record))
             .collect();
         let more = buffer.len() as u64;
-        self.sweep(now, more);
         if more > self.limits.bytes {
             return Err(io::Error::other("it is larger than the limit for all records"));
         }
+        if R::IS_DURABLE {
+            self.trim(more)?;
+        }
+        self.sweep(now, more);
         if R::GIVES_WAY && self.disk.space(&self.directory)?.free < FREE_BYTES_MIN + more {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -232,6 +288,47 @@ impl<R: FileRecord> RecordFiles<R> {
             records: Vec::new(),
             damaged: false,
         });
+    }
+
+    /// Makes space for `more` bytes and a further file, at the cost of the second keys that have the most records.
+    fn trim(&mut self, more: u64) -> io::Result<()> {
+        if self.files.iter().map(|file| file.length).sum::<u64>() + more <= self.limits.bytes {
+            return Ok(());
+        }
+        let mut sizes = BTreeMap::<u64, u64>::new();
+        for record in self.files.iter().flat_map(|file| &file.records) {
+            *sizes.entry(record.keys[1]).or_default() += u64::from(record.position.length);
+        }
+        let share = self.limits.share(sizes.values().copied().collect(), more);
+        // One for each key, or they would fill the files in the end.
+        let mut stand_ins = BTreeMap::<u64, R>::new();
+        let mut shortened = Vec::new();
+        for file in &mut self.files {
+            let is_surplus = |record: &StoredRecord| {
+                let size = sizes.entry(record.keys[1]).or_default();
+                let is_surplus = *size > share;
+                *size -= u64::from(record.position.length);
+                is_surplus.then_some(record.position.offset)
+            };
+            let surplus: Vec<u64> = file.records.iter().filter_map(is_surplus).collect();
+            if surplus.is_empty() {
+                continue;
+            }
+            let mut records = file.read_all::<R>(&*self.disk)?;
+            for record in surplus.iter().filter_map(|offset| records.remove(offset)) {
+                let key = record.keys()[1];
+                let removed: Vec<R> = stand_ins.remove(&key).into_iter().chain([record]).collect();
+                stand_ins.extend(R::stand_in(&removed).map(|stand_in| (key, stand_in)));
+            }
+            shortened.push((file, surplus));
+        }
+        // The newest first, so that a stand-in is on the disk before its records go.
+        for (file, surplus) in shortened.into_iter().rev() {
+            file.remove_records(&*self.disk, &surplus, &mut stand_ins)?;
+        }
+        self.files
+            .retain(|file| file.length > 0 || self.disk.remove(&file.path).is_err());
+        Ok(())
     }
 
     /// Removes files that are too old, or too large together after `more` bytes.
@@ -316,6 +413,16 @@ impl<R: FileRecord> RecordFiles<R> {
             .map(|(record, _)| record)
             .map_err(|_| io::Error::other("it is damaged"))
     }
+}
+
+/// How many of the first records fit into this many bytes.
+fn count_within(records: &[impl Message], bytes_max: u64) -> usize {
+    let mut bytes = 0;
+    let fitting = records.iter().take_while(|record| {
+        bytes += record.encoded_len() as u64;
+        bytes <= bytes_max
+    });
+    fitting.count()
 }
 
 fn parse_name(name: &str, suffix: &str) -> Option<(u64, WallTime)> {

@@ -40,9 +40,28 @@ pub(super) struct FileExtent {
 }
 
 impl Retention {
+    /// The size of a full file.
+    pub(super) fn file_bytes(&self) -> u64 {
+        self.bytes / u64::from(FILES)
+    }
+
+    /// How many bytes each owner of records may keep, so that `more` and a further file fit. `sizes` has what each owner has now.
+    pub(super) fn share(&self, mut sizes: Vec<u64>, more: u64) -> u64 {
+        let mut left = self.bytes.saturating_sub(more + self.file_bytes());
+        sizes.sort_unstable();
+        for (place, size) in sizes.iter().enumerate() {
+            let share = left / (sizes.len() - place) as u64;
+            if *size > share {
+                return share;
+            }
+            left -= size;
+        }
+        u64::MAX
+    }
+
     /// Whether the next `more` bytes should go into a new file.
     pub(super) fn is_full(&self, file: &FileExtent, more: u64, now: WallTime) -> bool {
-        file.bytes + more > self.bytes / u64::from(FILES)
+        file.bytes + more > self.file_bytes()
             || file.records >= FILE_RECORDS_MAX
             || age(file, now) >= self.age / FILES
     }

@@ -174,5 +174,10 @@ fn pod_report(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodRep
         uid: record.uid.to_string(),
         status: Some(status),
         stopped: record.stopped,
+        asks_to_start_in: if record.asks_to_start && record.ending.is_none() {
+            node.boot.clone()
+        } else {
+            String::new()
+        },
     }
 }

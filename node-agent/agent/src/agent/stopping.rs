@@ -57,7 +57,8 @@ pub(super) fn mark_stopped(disk: &dyn Disk, data_directory: &Path, inventory: &m
         if let RunState::Ended(ended) = state
             && stopped.contains(id.to_string().as_str())
         {
-            ended.by_shutdown();
+            // Also after an exit with 0, which may only have obeyed the signal.
+            bosun_runtime::NODE_SHUTDOWN.clone_into(&mut ended.reason);
         }
     }
 }

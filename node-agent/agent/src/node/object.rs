@@ -7,6 +7,7 @@ use std::time::Duration;
 use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::node_loss::REPORTS_LOST_PODS;
 use bosun_proto::node_loss::{
     CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES, OUTDATED_SUPERVISOR_ANNOTATION,
     WATCHDOG_ANNOTATION,
@@ -37,6 +38,8 @@ pub(crate) struct MachineInfo {
     pub(crate) disk_bytes: i64,
     pub(crate) id: String,
     pub(crate) boot_id: String,
+    /// See [`NodeFacts::boot`].
+    pub(crate) boot: String,
     /// [`bosun_runtime::Runtime::watchdog_time`]
     pub(crate) watchdog_time: Option<Duration>,
     /// Tells the data directory from its copies, also from those in a cloned virtual machine.
@@ -64,6 +67,7 @@ impl MachineInfo {
                 .map_or(0, |space| i64::try_from(space.total).unwrap_or(i64::MAX)),
             id: read("/etc/machine-id").trim().to_owned(),
             boot_id: boot_id(disk),
+            boot: boot(disk, data_directory),
             watchdog_time: None,
             data_directory: disk.fingerprint(data_directory).map(|directory| {
                 // Only root may read it.
@@ -150,6 +154,7 @@ pub(crate) fn facts(
         std::path::absolute(&config.data_directory).unwrap_or_else(|_| config.data_directory.clone());
     NodeFacts {
         name: config.node_name.clone(),
+        boot: machine.boot.clone(),
         probe_address: address.clone(),
         address,
         allocatable: allocatable(config, machine),
@@ -254,6 +259,17 @@ pub(crate) fn node_object(
     }
 }
 
+fn boot(disk: &dyn Disk, data_directory: &Path) -> String {
+    let supervisor = disk
+        .read(&bosun_runtime::supervisor::pid_path(data_directory))
+        .unwrap_or_default();
+    format!(
+        "{}/{}",
+        boot_id(disk),
+        String::from_utf8_lossy(&supervisor).trim()
+    )
+}
+
 fn features(config: &Config, runtime: &Recovery, isolates_pods: bool) -> Vec<String> {
     let (images, isolation) = match runtime.builtin_images {
         None => (None, POD_ISOLATION),
@@ -268,6 +284,7 @@ fn features(config: &Config, runtime: &Recovery, isolates_pods: bool) -> Vec<Str
         RUNS_EPHEMERAL_CONTAINERS,
     ]
     .into_iter()
+    .chain([REPORTS_LOST_PODS])
     .chain(images)
     .chain(config.kubelet_directory.is_some().then_some(CSI_VOLUMES))
     .chain(isolates_pods.then_some(isolation))
@@ -303,7 +320,7 @@ mod tests {
             let node = node_object(&config, &machine, &runtime("docker://9"), isolates_pods);
             node.status.unwrap().declared_features
         };
-        assert_eq!((features(true).len(), features(false).len()), (5, 4));
+        assert_eq!((features(true).len(), features(false).len()), (6, 5));
         let mut node = node_object(&config, &machine, &runtime("process://9"), false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;
@@ -358,7 +375,7 @@ mod tests {
         };
         let config = Config::new("node-1", Vec::new(), "/data");
         assert_eq!(
-            features(&config, &runtime, true)[4..],
+            features(&config, &runtime, true)[5..],
             [BUILTIN_RUNTIME, IMAGE_ISOLATION]
         );
     }

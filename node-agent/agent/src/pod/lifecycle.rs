@@ -5,6 +5,8 @@
 //! back-off: only the one that ended or, if a rule says so, all. [`super::termination`] stops them.
 
 use bosun_host::WallTime;
+use bosun_proto::Kind;
+use bosun_proto::node_loss::is_at_most_once;
 use bosun_runtime::{
     ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal, TotalUsage,
 };
@@ -101,6 +103,7 @@ pub fn advance(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> Advan
         container.progress.awaits_client = false;
     }
     if !record.stopped {
+        super::once::check_boot(record, node, now);
         check_deletion(record, now);
         check_os(record, now, &mut advance);
         check_deadline(record, now, &mut advance);
@@ -361,6 +364,9 @@ fn restart_all(record: &mut PodRecord, node: &NodeFacts, now: WallTime, advance:
 }
 
 fn restart_policy(record: &PodRecord) -> &str {
+    if is_at_most_once(&record.pod) {
+        return "Never";
+    }
     let spec = record.pod.spec.as_ref();
     spec.map_or("Always", |spec| spec.restart_policy.as_str())
 }
@@ -398,7 +404,11 @@ fn report_back_off(record: &mut PodRecord, index: usize, ended: &Ended, advance:
 
 /// Updates the phase from the states of the containers. It never moves back.
 fn settle_phase(record: &mut PodRecord) {
-    let succeeded = |container: &super::ContainerRecord| matches!(&container.state, ContainerState::Ended(ended) if ended.exit_code == 0);
+    let is_of_job = super::shutdown::controller_kind(&record.pod) == Some(Kind::Job.info().kind);
+    let succeeded = |container: &super::ContainerRecord| {
+        matches!(&container.state, ContainerState::Ended(ended) if ended.exit_code == 0)
+            && !(is_of_job && container.progress.is_interrupted)
+    };
     let apps = || {
         record
             .containers
@@ -416,6 +426,7 @@ fn settle_phase(record: &mut PodRecord) {
             Cause::Shutdown if apps().all(succeeded) && restart_policy(record) != "Always" => {
                 Phase::Succeeded
             }
+            Cause::NodeLost if is_of_job && apps().all(succeeded) => Phase::Succeeded,
             Cause::ShutdownUntilNextAgent => record.phase,
             Cause::Completed
             | Cause::Shutdown

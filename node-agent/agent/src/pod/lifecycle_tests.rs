@@ -3,6 +3,7 @@
 use super::lifecycle::{fence, remove};
 use super::testing::{Life, at, container, ended, life, sidecar, simple};
 use super::*;
+use bosun_runtime::RuntimeEvent;
 
 #[test]
 fn a_pod_that_does_its_work_succeeds() {

@@ -22,6 +22,7 @@ pub(crate) mod names;
 pub mod network;
 mod new_record;
 mod node_facts;
+pub mod once;
 mod oom_score;
 pub mod pause;
 pub mod probes;
@@ -29,6 +30,7 @@ pub mod probes_and_hooks;
 pub mod programs;
 pub mod pull_secrets;
 mod restart;
+mod runtime_events;
 pub(crate) mod sandbox;
 mod security_context;
 pub mod settings;
@@ -55,8 +57,7 @@ use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod, PodCondition};
-use bosun_proto::pod_runtime::BACKGROUND_KILLED;
-use bosun_runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
+use bosun_runtime::{ContainerId, Ended};
 
 use self::eviction::ScarceResource;
 use self::image_choice::ImageChoice;
@@ -242,6 +243,8 @@ pub struct RunProgress {
     pub has_new_image: bool,
     /// The strongest signal that it was sent.
     pub signalled: Signalled,
+    /// It was asked to stop, so an exit with 0 does not mean that its work is done.
+    pub is_interrupted: bool,
     /// It does not get SIGKILL before this time, because a hook took the time that it had.
     pub kill_not_before: Option<WallTime>,
     /// Its exit was queued for upload to the servers.
@@ -355,6 +358,10 @@ pub struct PodRecord {
     pub image_choice: ImageChoice,
     /// `None` for a pod without init containers, and until it is known whether the pod's [`sandbox`] is still there.
     pub first_runs: Option<sandbox::FirstRuns>,
+    /// See [`once::earlier_boot`]. `None` once it was checked.
+    pub earlier_boot: Option<String>,
+    /// A container is ready to start, and waits only for the permission of the servers.
+    pub asks_to_start: bool,
 }
 
 impl PodRecord {
@@ -399,7 +406,13 @@ impl PodRecord {
     pub fn update(&mut self, mut pod: Pod) {
         self.needs_isolation = pod.status.as_ref().is_some_and(image_choice::needs_isolation);
         self.missing_handler = pod.status.as_ref().and_then(starting::missing_handler);
+        let policy = pod.status.take().and_then(|status| status.on_node_loss);
         pod.status = self.pod.status.take();
+        // A late copy of the pod takes no permission back.
+        if let Some(policy) = policy.filter(|policy| !policy.permitted_boot.is_empty()) {
+            pod.status.get_or_insert_default().on_node_loss = Some(policy);
+            self.asks_to_start = false;
+        }
         self.pod = pod;
         self.files_due = true;
         self.add_ephemeral_containers(&[]);
@@ -423,71 +436,6 @@ impl PodRecord {
             && self
                 .spec_of(container)
                 .is_some_and(|spec| spec.image != container.run_image)
-    }
-
-    /// Updates the record with an event of the runtime. Returns what should be reported by an Event. Ignores events
-    /// of earlier runs.
-    pub fn observe(&mut self, event: &RuntimeEvent, now: WallTime) -> Option<Note> {
-        lifecycle::adopt_late_start(self, event);
-        let index = self.current(event.id())?;
-        let mut resumed = None;
-        let state = match event {
-            RuntimeEvent::Started { .. } if self.containers[index].is_paused() => {
-                return self.resumed(index, now);
-            }
-            RuntimeEvent::Started { at, .. } => ContainerState::Running { started_at: *at },
-            RuntimeEvent::Paused { started_at, at, .. } => {
-                self.containers[index].paused(*at);
-                ContainerState::Running {
-                    started_at: *started_at,
-                }
-            }
-            RuntimeEvent::Ended { ended, .. } => {
-                let is_needed = self.containers[index].role != Role::Ephemeral;
-                if is_needed && ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
-                    termination::fence(self, now);
-                }
-                // The exit can overtake the news that the container goes on. While it is paused, it can only be killed.
-                if self.containers[index].is_paused() && ended.exit_code != KILLED {
-                    resumed = self.resumed(index, now);
-                }
-                let mut ended = ended.clone();
-                if let Some(Cause::Shutdown | Cause::ShutdownUntilNextAgent) =
-                    self.ending.map(|ending| ending.cause)
-                {
-                    ended.by_shutdown();
-                }
-                ContainerState::Ended(ended)
-            }
-        };
-        let container = &mut self.containers[index];
-        match (&container.state, &state) {
-            (ContainerState::Starting, _) | (ContainerState::Running { .. }, ContainerState::Ended(_)) => {}
-            // States only move forward.
-            _ => return None,
-        }
-        let missed_start = matches!(container.state, ContainerState::Starting);
-        container.state = state;
-        match event {
-            RuntimeEvent::Ended { ended, .. } if ended.started_at.is_none() => Some(Note {
-                warning: true,
-                reason: "Failed",
-                message: format!(
-                    "container {:?} cannot be started: {}",
-                    container.name, ended.message
-                ),
-            }),
-            RuntimeEvent::Ended { ended, .. } if ended.reason == BACKGROUND_KILLED => Some(Note {
-                warning: true,
-                reason: BACKGROUND_KILLED,
-                message: ended.message.clone(),
-            }),
-            RuntimeEvent::Ended { .. } if !missed_start => resumed,
-            RuntimeEvent::Started { .. } | RuntimeEvent::Paused { .. } | RuntimeEvent::Ended { .. } => {
-                self.update_health(index);
-                None
-            }
-        }
     }
 
     /// The index of the container with this current run.

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use bosun_host::WallTime;
+use bosun_proto::Resource;
 use bosun_proto::core_v1::{
     ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
 };
 use bosun_proto::pod_runtime::FROM_IMAGE;
+use bosun_runtime::NODE_SHUTDOWN;
 use bosun_runtime::{ContainerId, Ended, RunState, STATUS_UNKNOWN};
 
 use super::image_choice::{ImageChoice, needs_isolation};
@@ -21,6 +23,7 @@ use super::{
 /// The record of an assigned pod. `found` has its containers in the runtime. For others, the status counts that the
 /// previous agent reported. If that says running, the container is lost. So no run is ever started twice.
 pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime) -> PodRecord {
+    let earlier_boot = super::once::earlier_boot(&pod);
     let reported = pod.status.take().unwrap_or_default();
     let uid: Arc<str> = pod
         .metadata
@@ -59,6 +62,8 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         missing_handler: super::starting::missing_handler(&reported),
         image_choice: ImageChoice::Open,
         first_runs: None,
+        earlier_boot,
+        asks_to_start: false,
         ending: None,
         is_evicted: false,
         exceeded_limit: String::new(),
@@ -86,6 +91,18 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         };
         recover(&mut record.containers[index], found, statuses, now);
         record.update_health(index);
+    }
+    // The previous agent may have sent the signal.
+    let metadata = record.pod.metadata();
+    let grace = metadata.deletion_grace_period_seconds.unwrap_or(0);
+    let deleted_at = metadata
+        .deletion_timestamp
+        .map(|end| WallTime::from(end.plus_seconds(-grace)));
+    for container in &mut record.containers {
+        if let ContainerState::Ended(ended) = &container.state {
+            container.progress.is_interrupted =
+                ended.reason == NODE_SHUTDOWN || deleted_at.is_some_and(|time| time <= ended.finished_at);
+        }
     }
     record
 }

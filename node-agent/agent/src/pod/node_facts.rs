@@ -21,6 +21,8 @@ use crate::devices::Devices;
 pub struct NodeFacts {
     /// Its name.
     pub name: String,
+    /// The kernel's boot id, and the supervisor in that boot. As long as both stay, the journal has every start.
+    pub boot: String,
     /// Its address, as others see it. Pods without their own address have it, too.
     pub address: String,
     /// Where probes and hooks reach pods without their own address: 127.0.0.1, because some programs listen only there, or the

@@ -17,9 +17,8 @@ fn paused(more_spec: &str) -> Life {
     let mut life = life("Always", &[], &[PROBED.to_owned(), container("b")], more_spec);
     life.record.pod.status.get_or_insert_default().on_node_loss = Some(NodeLossPolicy {
         action: "pause".into(),
-        delay_seconds: 0,
         pause_limit_seconds: 3600,
-        watchdog_seconds: 0,
+        ..NodeLossPolicy::default()
     });
     life.step();
     assert_eq!(life.started("a"), "Liveness a/0, start b/0");

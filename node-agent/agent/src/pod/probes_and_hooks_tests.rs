@@ -1,6 +1,7 @@
 //! Probes, hooks and restarts as short scripts, by means of [`super::testing`].
 
 use bosun_proto::core_v1::PodStatus;
+use bosun_runtime::RuntimeEvent;
 
 use super::lifecycle::fence;
 use super::probes::ProbeKind::{Liveness, Readiness, Startup};

@@ -63,7 +63,7 @@ fn waits_only_for_release(pod: &Pod, node: &NodeFacts) -> bool {
         && claims.all(|claim| is_shared(&claim.name))
 }
 
-fn controller_kind(pod: &Pod) -> Option<&str> {
+pub(super) fn controller_kind(pod: &Pod) -> Option<&str> {
     let mut owners = pod.metadata().owner_references.iter();
     let controller = owners.find(|owner| owner.controller == Some(true));
     controller.map(|owner| owner.kind.as_str())
@@ -121,8 +121,9 @@ mod tests {
             ("", "Always", false, 143, "Running"),
             ("", "Never", false, 143, "Failed Terminated disrupted"),
             ("Job", "OnFailure", true, 143, "Failed Terminated disrupted"),
-            // It has finished its work within the grace period.
-            ("Job", "Never", false, 0, "Succeeded"),
+            // It may only have obeyed the signal.
+            ("Job", "Never", false, 0, "Failed Terminated disrupted"),
+            ("", "Never", false, 0, "Succeeded"),
         ] {
             let mut life = owned(simple(policy), owner);
             life.node.is_embedded = is_embedded;

@@ -3,6 +3,7 @@
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::PodStatus;
+use bosun_proto::node_loss::awaits_permission;
 use bosun_proto::pod_runtime::NO_RUNTIME_HANDLER;
 use bosun_runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
 use chrono::TimeDelta;
@@ -78,6 +79,12 @@ pub(super) fn start(
             if !paths.is_empty() {
                 record.containers[index].state = ContainerState::Preparing;
                 advance.steps.push(Step::CheckPaths(spec.id, paths));
+                return;
+            }
+            // Last of all, so that a node which is lost during a long pull costs no attempt.
+            if awaits_permission(&record.pod) {
+                record.containers[index].state = ContainerState::Waiting;
+                record.asks_to_start = true;
                 return;
             }
             if !record.has_begun() {

@@ -61,7 +61,7 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
             "the pod was active for longer than its activeDeadlineSeconds".to_owned(),
         ),
         Some(Cause::OtherOs) => (OS_NOT_SUPPORTED, ONLY_LINUX.to_owned()),
-        Some(Cause::NodeLost) => (NODE_LOST, STOPPED_BY_FENCING.to_owned()),
+        Some(Cause::NodeLost) if record.phase == Phase::Failed => (NODE_LOST, STOPPED_BY_FENCING.to_owned()),
         // Source of the reason: the kubelet.
         Some(Cause::Shutdown) if record.phase == Phase::Failed => {
             ("Terminated", STOPPED_BY_SHUTDOWN.to_owned())
@@ -403,7 +403,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
             |container| matches!(&container.state, ContainerState::Ended(ended) if is_of_node(&ended.reason)),
         );
     let why = match cause {
-        Some(Cause::NodeLost) => Some(STOPPED_BY_FENCING.to_owned()),
+        Some(Cause::NodeLost) if record.phase == Phase::Failed => Some(STOPPED_BY_FENCING.to_owned()),
         Some(Cause::Shutdown) if record.phase == Phase::Failed => Some(STOPPED_BY_SHUTDOWN.to_owned()),
         Some(Cause::Forgotten) => Some(FORGOTTEN.to_owned()),
         Some(Cause::Evicted(scarce)) => Some(scarce.message()),

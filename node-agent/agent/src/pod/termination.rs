@@ -249,6 +249,7 @@ pub(super) fn stop_container(
     let mut progress = container.progress;
     let untouched = progress.pre_stop == HookState::Waiting && progress.signalled == Signalled::No;
     let patient = !options.at_once && now < options.kill_at;
+    progress.is_interrupted |= patient;
     if untouched
         && patient
         && let Some(call) = pre_stop(record, container, node)

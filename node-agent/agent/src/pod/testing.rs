@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{ContainerStatus, Pod, PodStatus};
 use bosun_proto::scalars::Amount;
+use bosun_runtime::RuntimeEvent;
 use bosun_runtime::StopSignal;
 
 use super::action::Action;
@@ -23,6 +24,7 @@ pub(crate) fn pod(json: &str) -> Pod {
 
 pub(crate) fn node() -> NodeFacts {
     NodeFacts {
+        boot: "boot/1".into(),
         name: "node-1".to_owned(),
         address: "10.0.0.1".to_owned(),
         probe_address: "127.0.0.1".to_owned(),

@@ -271,6 +271,7 @@ enum Stage {
     /// All its containers are about to be started, and no problem holds them up. Pods with init containers do not count, because those may
     /// run for long.
     Starting,
+    /// Also a pod that asks for the permission to start, which is as urgent.
     Ended,
     Other,
 }
@@ -409,7 +410,7 @@ fn count_fitting<'a, M: Message + 'a>(messages: impl Iterator<Item = &'a M>) -> 
 fn stage_of(report: &PodReport) -> Stage {
     let status = report.status.as_ref();
     let containers = status.map_or(&[][..], |status| &status.container_statuses);
-    if report.stopped {
+    if report.stopped || !report.asks_to_start_in.is_empty() {
         Stage::Ended
     } else if !containers.is_empty() && containers.iter().all(is_starting) {
         Stage::Starting

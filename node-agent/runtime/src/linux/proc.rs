@@ -27,6 +27,8 @@ pub(crate) struct ProcessStat {
     /// Clock ticks since boot.
     pub(crate) start_ticks: u64,
     pub(crate) threads: u64,
+    /// It has waited for a child.
+    pub(crate) had_children: bool,
 }
 
 impl ProcessStat {
@@ -162,6 +164,8 @@ fn parse(text: &str) -> Option<ProcessStat> {
             .sum(),
         start_ticks: field(22)?.trim_end().parse().ok()?,
         threads: field(20)?.parse().ok()?,
+        // The page faults of such children. No process runs without any.
+        had_children: field(11)? != "0",
     })
 }
 
@@ -184,6 +188,7 @@ mod tests {
                 cpu_ticks: 26,
                 start_ticks: 123_456,
                 threads: 3,
+                had_children: false,
             }
         );
         assert_eq!(parse("42 (cut"), None);

@@ -22,8 +22,10 @@ const EMPTY_SEARCHES: u32 = 3;
 
 /// How the wait for background processes has ended.
 pub(super) enum Outcome {
-    /// No work was cut short.
+    /// No process has outlived the first one.
     Finished,
+    /// Background processes have ended by themselves.
+    Awaited,
     /// The container was told to stop.
     Stopped,
     /// The time was over. With a message for users.
@@ -34,7 +36,7 @@ impl Outcome {
     /// Records the outcome in the exit of the container. A run whose work was killed has not succeeded.
     pub(super) fn record(self, ended: &mut Ended) {
         match self {
-            Self::Finished => return,
+            Self::Finished | Self::Awaited => return,
             Self::Stopped => "Error".clone_into(&mut ended.reason),
             Self::TimedOut(message) => {
                 BACKGROUND_KILLED.clone_into(&mut ended.reason);
@@ -82,7 +84,11 @@ pub(super) async fn wait(
         }
         empty_searches = if program.is_some() { 0 } else { empty_searches + 1 };
         if empty_searches == EMPTY_SEARCHES {
-            return Outcome::Finished;
+            return if had_work {
+                Outcome::Awaited
+            } else {
+                Outcome::Finished
+            };
         }
         if let Some(program) = program.filter(|_| Instant::now() >= deadline) {
             return Outcome::TimedOut(format!(

@@ -36,6 +36,7 @@ use crate::linux::escaped_processes::kill_marked;
 use crate::linux::freezer::Freezer;
 use crate::linux::leftovers::kill_leftovers;
 use crate::linux::pid_namespace::PidNamespace;
+use crate::linux::proc::process_stat;
 use crate::linux::proc::{ProcessStat, all_processes};
 use crate::linux::watched_process::exit_of;
 use crate::logs::filter::Stream;
@@ -232,6 +233,8 @@ pub(super) async fn monitor(
     if let Err(error) = &pipes {
         tracing::error!(container = %id, %error, "cannot watch a process; killing it");
     }
+    let has_several_processes = !matches!(outcome, background::Outcome::Finished)
+        || process_stat(&*shared.host.disk, pid.as_raw_nonzero().get()).is_some_and(|stat| stat.had_children);
     let (reaped, running) = end_all(shared, id, pid, pid_namespace).await;
     let is_signalled = running
         .as_ref()
@@ -246,6 +249,10 @@ pub(super) async fn monitor(
     let closed = output.close(shared.host.clock.wall());
     let mut ended = ended(reaped.map(|it| it.status), mark.started_at, finished_at);
     ended.usage = reaped.map(|it| shared.runs.samples.take_with(id, &it));
+    if let Some(usage) = &mut ended.usage {
+        // The kernel knows only the peak of the largest one.
+        usage.is_sampled |= has_several_processes;
+    }
     ended.silent = closed.silent;
     if shared.ran_out_of_memory(group.as_ref(), ended.exit_code, is_signalled) {
         "OOMKilled".clone_into(&mut ended.reason);

@@ -77,7 +77,7 @@ fn lock_path(directory: &Path) -> PathBuf {
     directory.join("supervisor.lock")
 }
 
-/// The file with the supervisor's PID.
-fn pid_path(directory: &Path) -> PathBuf {
+/// The file with the supervisor's PID and the time of its start.
+pub fn pid_path(directory: &Path) -> PathBuf {
     directory.join("supervisor.pid")
 }

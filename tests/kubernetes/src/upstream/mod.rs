@@ -125,7 +125,7 @@ const NEWER: [Field; 72] = [
 ];
 
 /// Fields that Bosun has added to messages of Kubernetes.
-const ONLY_OURS: [Field; 27] = [
+const ONLY_OURS: [Field; 44] = [
     ("apiextensions.v1.JSONSchemaProps", "json", 100),
     ("autoscaling.v2.HorizontalPodAutoscalerStatus", "changes", 1001),
     (
@@ -135,17 +135,34 @@ const ONLY_OURS: [Field; 27] = [
     ),
     ("autoscaling.v2.TimedReplicas", "replicas", 2),
     ("autoscaling.v2.TimedReplicas", "time", 1),
+    ("batch.v1.CronJobStatus", "failedRuns", 1001),
     ("batch.v1.CronJobStatus", "nextScheduleTime", 1000),
+    ("batch.v1.FailedRun", "cleared", 6),
+    ("batch.v1.FailedRun", "creationTime", 3),
+    ("batch.v1.FailedRun", "dueTime", 2),
+    ("batch.v1.FailedRun", "endTime", 4),
+    ("batch.v1.FailedRun", "job", 1),
+    ("batch.v1.FailedRun", "parameters", 5),
     ("batch.v1.JobNodeLoss", "node", 1),
     ("batch.v1.JobNodeLoss", "pods", 3),
     ("batch.v1.JobNodeLoss", "time", 2),
+    ("batch.v1.JobStatus", "lostWork", 1001),
     ("batch.v1.JobStatus", "nodeLosses", 1000),
+    ("batch.v1.LostWork", "message", 7),
+    ("batch.v1.LostWork", "repeated", 6),
+    ("batch.v1.LostWork", "result", 1),
+    ("batch.v1.LostWork", "succeeded", 3),
+    ("batch.v1.LostWork", "succeededIndexes", 4),
+    ("batch.v1.LostWork", "twice", 5),
+    ("batch.v1.LostWork", "unknown", 2),
     ("core.v1.DeletedClaim", "claim", 1),
     ("core.v1.DeletedClaim", "keptUntil", 3),
     ("core.v1.DeletedClaim", "namespaceUid", 2),
     ("core.v1.NodeLossPolicy", "action", 1),
+    ("core.v1.NodeLossPolicy", "atMostOnce", 5),
     ("core.v1.NodeLossPolicy", "delaySeconds", 2),
     ("core.v1.NodeLossPolicy", "pauseLimitSeconds", 3),
+    ("core.v1.NodeLossPolicy", "permittedBoot", 6),
     ("core.v1.NodeLossPolicy", "watchdogSeconds", 4),
     ("core.v1.PersistentVolumeStatus", "deletedClaim", 1000),
     ("core.v1.PersistentVolumeStatus", "generationBeforeRestore", 1001),
@@ -302,12 +319,13 @@ where
     assert_eq!(again, object, "{kind}: every value comes back from its bytes");
 }
 
-/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access`, `custom`, `images` and `notifications`,
-/// which are Bosun's own.
+/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access`, `custom`, `images`, `notifications` and
+/// `records`, which are Bosun's own.
 macro_rules! check_upstream {
     (access $version:ident $kind:ident) => {};
     (images $version:ident $kind:ident) => {};
     (notifications $version:ident $kind:ident) => {};
+    (records $version:ident $kind:ident) => {};
     (custom $version:ident $kind:ident) => {};
     (apiextensions v1 $kind:ident) => {
         check_kind::<apiextensions::v1::$kind>(Kind::$kind)

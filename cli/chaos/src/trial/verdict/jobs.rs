@@ -1,4 +1,4 @@
-//! Judges whether Jobs and CronJobs have done their work, exactly once.
+//! Judges whether Jobs and CronJobs have done their work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,19 @@ use crate::trial::schedule::{due_time, due_times, steps};
 pub(super) fn of_job(history: &History, job: &Job) -> (Status, String) {
     let (spec, status) = (job::spec(job), job::status(job));
     let pods = history.controlled_by(&job.metadata().uid);
-    match job::outcome_of(job) {
+    let late = job::lost_work::stored(job).cloned().unwrap_or_default();
+    match job::lost_work::settled_outcome(job) {
+        None if job::outcome_of(job).is_some() => {
+            let hint = if spec.backoff_limit == Some(0) {
+                ". With a backoffLimit of 0 nothing runs again"
+            } else {
+                ""
+            };
+            (
+                Status::Broken,
+                format!("its result is unknown: {}{hint}", late.message),
+            )
+        }
         None if spec.suspend == Some(true) => (Status::Untested, "it is suspended".into()),
         None => (
             Status::Broken,
@@ -54,6 +66,7 @@ pub(super) fn of_job(history: &History, job: &Job) -> (Status, String) {
         Some(JobOutcome::Complete) => {
             let succeeded = pods.filter(|seen| seen.has_succeeded()).count();
             let succeeded = i32::try_from(succeeded).unwrap_or(i32::MAX).max(status.succeeded);
+            let succeeded = succeeded + if late.result.is_empty() { 0 } else { late.succeeded };
             let wanted = spec.completions.unwrap_or(succeeded);
             if succeeded != wanted && spec.success_policy.is_none() {
                 return (

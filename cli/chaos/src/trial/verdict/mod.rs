@@ -4,6 +4,7 @@
 //! and if it did not need a dead node to return.
 
 mod copies;
+mod executions;
 mod jobs;
 pub(super) mod reasons;
 
@@ -57,7 +58,7 @@ fn has_undecided_probes(history: &History, seen: &Seen) -> bool {
             .any(|pod| probes::are_undecided(history, pod))
 }
 
-/// One finding for each object without an owner, and one for fencing. `records` are those of the Jobs that have ended.
+/// One finding for each object without an owner, one for executions, and one for fencing. `records` are those of the Jobs that have ended.
 pub(super) fn findings(
     history: &History,
     records: &[JobRecord],
@@ -100,6 +101,7 @@ pub(super) fn findings(
         findings.push(Finding::new(seen.name(), status, parts.join("; ")));
     }
     findings.sort_by(|one, other| one.subject.cmp(&other.subject));
+    findings.extend(executions::finding(history, records));
     findings.extend(copies::of_fencing(history, awakenings));
     findings
 }

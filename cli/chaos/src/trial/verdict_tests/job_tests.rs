@@ -116,3 +116,36 @@ fn the_settings_of_one_step_explain_the_missing_runs_of_another() {
         }
     }
 }
+
+#[test]
+fn the_records_must_agree_with_the_journals() {
+    for (finished, result, twice, status, text) in [
+        ("a", "Complete", 0, Status::Held, "1 execution finished, 0 twice"),
+        (
+            "ab",
+            "Complete",
+            1,
+            Status::Held,
+            "2 executions finished, 1 twice",
+        ),
+        ("ab", "Complete", 0, Status::Broken, "has finished 2 times"),
+        ("a", "Failed", 0, Status::Broken, "recorded as Failed"),
+        ("x", "Complete", 0, Status::Broken, "has finished 0 times"),
+    ] {
+        let mut history = history();
+        for name in ["a", "b"] {
+            let rest = json!({"spec": {"containers": [{"name": "c"}]}});
+            show(&mut history, "Pod", name, Some(("Job", "j")), rest);
+        }
+        history.successes = finished.chars().map(|uid| (uid.into(), "c".into())).collect();
+        let record = json!({"metadata": {"name": "j", "uid": "j"}, "result": result, "completions": 1, "lostWork": {"twice": twice}});
+        let found = findings(
+            &history,
+            &[serde_json::from_value(record).unwrap()],
+            &[],
+            END.parse().unwrap(),
+        );
+        let found = found.iter().find(|found| found.subject == "executions").unwrap();
+        assert!(found.status == status && found.text.contains(text), "{found:?}");
+    }
+}

@@ -15,6 +15,7 @@ use bosun_client::{ApiError, Client};
 use bosun_core::job_records;
 use bosun_core::kinds::age;
 use bosun_core::kinds::cron_job::parameters;
+use bosun_core::kinds::job::lost_work::UNKNOWN;
 use bosun_core::kinds::job::step;
 use bosun_core::pipelines::RunState;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
@@ -39,7 +40,7 @@ pub struct Args {
     /// cronjob/NAME, pipeline/NAME or job/NAME; everything in the namespace if left out
     #[arg(value_name = "WHAT")]
     words: Vec<String>,
-    /// Only runs that have failed, and runs of CronJobs that were replaced or deleted before they ended
+    /// Only runs that have failed or whose result is unknown, and runs of CronJobs that were replaced or deleted before they ended
     #[arg(long)]
     failed: bool,
     /// Show what became of each due time: also the skipped, missed, suspended and waiting ones, and why
@@ -148,9 +149,13 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let found = if args.failed {
         failed_runs(&client, request).await
     } else {
-        client.job_records(request).await
+        records(&client, request).await
     };
-    let found = found?;
+    let mut found = found?;
+    if !args.due_times {
+        // The servers order a corrected record by the time of its correction.
+        found.records.sort_by_key(|record| Reverse(record.end_time));
+    }
     if found.records.is_empty()
         && let Some((kind, name)) = &owner
         && !args.all_namespaces
@@ -159,6 +164,22 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         client.get(&Key::new(*kind, context.namespace(), name)).await?;
     }
     show(context, &client, &args, &found).await?;
+    for record in found
+        .records
+        .iter()
+        .filter(|_| args.output.is_none())
+        .take(RUNS_SHOWN as usize)
+    {
+        if let Some(work) = record
+            .lost_work
+            .as_ref()
+            .filter(|work| work.twice > 0 || !work.result.is_empty())
+        {
+            context
+                .terminal
+                .note(&format!("job/{}: {}", metadata(record).name, work.message));
+        }
+    }
     let latest = found.records.first().and_then(|record| record.metadata.as_ref());
     if let Some(name) = latest
         .and_then(step::pipeline_of)
@@ -183,7 +204,13 @@ async fn show_pipeline(context: &CommandContext, args: &Args, name: &str) -> Res
             .get(&Key::new(Kind::CronJob, context.namespace(), name))
             .await?;
     }
-    runs.retain(|run| !args.failed || matches!(run.state(), RunState::Failed | RunState::Stopped));
+    runs.retain(|run| {
+        !args.failed
+            || matches!(
+                run.state(),
+                RunState::Failed | RunState::Unknown | RunState::Stopped
+            )
+    });
     runs.retain(|run| args.includes(run.due(), run.end(), context.now()));
     let count = runs.len();
     if args.limit() != 0 {
@@ -236,6 +263,17 @@ fn runs_table(runs: &[PipelineRun], now: Time) -> Table {
     table
 }
 
+async fn records(
+    client: &Client,
+    request: FindJobRecordsRequest,
+) -> Result<FindJobRecordsResponse, ApiError> {
+    if request.limit == 0 {
+        client.all_job_records(request).await
+    } else {
+        client.job_records(request).await
+    }
+}
+
 /// A record does not say who has deleted a Job, so each deleted run of a CronJob counts as replaced. Other deleted Jobs were cancelled.
 async fn failed_runs(
     client: &Client,
@@ -246,9 +284,11 @@ async fn failed_runs(
         limit,
         ..request.clone()
     };
-    let mut found = client.job_records(with_result("Failed", request.limit)).await?;
+    let mut found = records(client, with_result("Failed", request.limit)).await?;
+    let unknown = records(client, with_result(UNKNOWN, request.limit)).await?;
+    found.records.extend(unknown.records);
     // Without a limit, because the server cannot leave out the cancelled Jobs.
-    let deleted = client.job_records(with_result("Deleted", 0)).await?;
+    let deleted = records(client, with_result("Deleted", 0)).await?;
     let replaced = deleted
         .records
         .into_iter()
@@ -257,7 +297,7 @@ async fn failed_runs(
     found
         .records
         .sort_by_key(|record| Reverse(job_records::version_of(record)));
-    found.more |= deleted.more;
+    found.more |= deleted.more || unknown.more;
     let limit = request.limit as usize;
     if limit != 0 && found.records.len() > limit {
         found.records.truncate(limit);

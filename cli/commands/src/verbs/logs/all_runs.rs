@@ -64,14 +64,19 @@ impl Known<'_> {
 pub(super) async fn show(context: &CommandContext, client: &Client, args: &Args) -> Result<()> {
     let keys = owners::named(context, client, args).await?;
     let (mut kept, mut controllers) = (Vec::new(), Vec::new());
-    for key in &keys {
+    let reading = keys.iter().map(async |key| {
         let owners = match client.get(key).await {
             Ok(owner) => pod_controllers(client, owner).await?,
             Err(error) if error.is_not_found() => Vec::new(),
             Err(error) => return Err(error.into()),
         };
         let past = past_run::deleted_jobs(context, client, key, &owners).await;
-        kept.extend(retained(context, client, key, &owners, past).await?);
+        anyhow::Ok((retained(context, client, key, &owners, past).await?, owners))
+    });
+    let mut reading = stream::iter(reading).buffered(READERS_MAX);
+    while let Some(read) = reading.next().await {
+        let (tails, owners) = read?;
+        kept.extend(tails);
         controllers.extend(owners);
     }
     let mut pods = Vec::new();
@@ -169,6 +174,12 @@ async fn gather(
                 .or_default()
                 .push(format!("{pod}/{container} run {run}"));
         }
+        // Memory then depends on the matches. But --tail counts all lines.
+        let lines = if args.tail.is_none() {
+            Search::new(&args.grep).keep(lines)
+        } else {
+            lines
+        };
         bytes += lines.len();
         check_size(bytes)?;
         outputs.push(Output {

@@ -23,9 +23,6 @@ const KINDS: [Kind; 8] = [
     Kind::DaemonSet,
     Kind::Pod,
 ];
-/// Of the deleted Jobs without a CronJob, the latest this many are searched.
-const DELETED_JOBS_MAX: u32 = 100;
-
 /// The name in `pipeline/NAME`.
 pub(super) fn pipeline(args: &Args) -> Option<&str> {
     pipeline_runs::named(args.what.as_slice())
@@ -80,10 +77,9 @@ async fn of_namespace(client: &Client, namespace: &str) -> Result<BTreeSet<Key>>
     }
     let request = FindJobRecordsRequest {
         namespace: namespace.to_owned(),
-        limit_per_cron_job: DELETED_JOBS_MAX,
         ..FindJobRecordsRequest::default()
     };
-    for record in client.job_records(request).await?.records {
+    for record in client.all_job_records(request).await?.records {
         keys.insert(match record.cron_job.as_str() {
             "" => Key::new(Kind::Job, namespace, record.metadata.unwrap_or_default().name),
             name => Key::new(Kind::CronJob, namespace, name),

@@ -47,6 +47,11 @@ impl SearchedText {
         if self.text.is_empty() {
             return true;
         }
+        if self.ignores_case && !self.text.is_ascii() {
+            return String::from_utf8_lossy(line)
+                .to_lowercase()
+                .contains(&*String::from_utf8_lossy(&self.text));
+        }
         let is_here = |part: &[u8]| {
             if self.ignores_case {
                 part.eq_ignore_ascii_case(&self.text)

@@ -7,6 +7,7 @@ use crate::verbs::pod_problems;
 use crate::verbs::run_command::start_failure::start_failure;
 use bosun_client::{Change, ChangeKind};
 use bosun_core::kinds;
+use bosun_core::kinds::job::lost_work::UNKNOWN;
 use bosun_proto::batch_v1::{Job, JobCondition};
 use bosun_proto::core_v1::{Event, Pod};
 use bosun_proto::{Kind, Object, Resource as _, Time};
@@ -331,8 +332,15 @@ pub(super) fn job_condition<'a>(job: &'a Job, name: &str) -> Option<&'a JobCondi
 }
 
 fn job_outcome(job: &Job) -> Option<WorkOutcome> {
-    if job_condition(job, "Complete").is_some() {
-        return Some(WorkOutcome::Succeeded);
+    match kinds::job::result_word(job)? {
+        "Complete" => return Some(WorkOutcome::Succeeded),
+        UNKNOWN => {
+            return Some(WorkOutcome::Failed(format!(
+                "its result is unknown: {}",
+                kinds::job::lost_work::stored(job)?.message
+            )));
+        }
+        _ => {}
     }
     let failed = job_condition(job, "Failed")?;
     let message = if failed.message.is_empty() {

@@ -8,6 +8,7 @@ use crate::output::table::{Table, one_line};
 use crate::output::{age, job_progress};
 use crate::verbs::pod_problems;
 use bosun_core::kinds;
+use bosun_core::kinds::job::lost_work::UNKNOWN;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Object, Resource as _, Time};
@@ -176,6 +177,7 @@ fn table(progress: &Progress, now: Time) -> Table {
 fn result(progress: &Progress, object: &Object) -> String {
     match (progress.outcome(object), object) {
         (Some(WorkOutcome::Succeeded), _) => "Completed".to_owned(),
+        (_, Object::Job(job)) if kinds::job::result_word(job) == Some(UNKNOWN) => UNKNOWN.to_owned(),
         (Some(WorkOutcome::Failed(_)), Object::Job(job)) => {
             let reason = job_condition(job, "Failed").map(|failed| format!("Failed ({})", failed.reason));
             reason.unwrap_or_else(|| "Failed".to_owned())

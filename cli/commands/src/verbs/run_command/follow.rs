@@ -340,6 +340,10 @@ impl<'a> Follower<'a> {
         let why = match (result.outcome(), highest) {
             (Outcome::Complete, _) => return 0,
             (Outcome::Failed, Some(code)) => return u8::try_from(code).unwrap_or(1),
+            (Outcome::Unknown, _) => format!(
+                "its result is unknown: {}; check the work, and record the result with `bosun resolve`",
+                result.message
+            ),
             (Outcome::Deleted, _) if self.is_interrupted() => return INTERRUPTED,
             (Outcome::Deleted, _) => "the Job was deleted before it ended".to_owned(),
             // The message begins with the cause, and names the reason.

@@ -5,6 +5,7 @@ use bosun_core::kinds::cron_job::{self, last_result};
 use bosun_core::kinds::job::retry::INSTANTIATE;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::wrong_time::AHEAD_MAX_SECONDS;
+use bosun_core::results;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::Job;
 
@@ -56,6 +57,12 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
                     last_possible,
                 );
             }
+        }
+    }
+    if results::are_tracked(context.snapshot) {
+        let failed = results::failed_runs::current(context.snapshot, context.cron_job);
+        if failed != cron_job::status(context.cron_job).failed_runs {
+            context.status().failed_runs = failed;
         }
     }
     if longest != known {

@@ -1,6 +1,7 @@
 //! Finds the due times that have passed, and starts a Job for them if the CronJob allows it.
 
 use bosun_core::cron::{self, Schedule, Zone};
+use bosun_core::kinds::cron_job::triggers::{self, TRIGGERS_MAX, Trigger};
 use bosun_core::kinds::cron_job::unstarted::{Cause, Stretch, Unstarted};
 use bosun_core::kinds::cron_job::{self, CAUGHT_UP_MAX, CatchUp, Options, QUEUED_ANNOTATION, since};
 use bosun_proto::Resource;
@@ -134,7 +135,10 @@ fn is_paused(context: &mut CronJobContext<'_>) -> bool {
     }
     // Triggered runs wait for the window, even if the CronJob is suspended.
     if let Some(window) = &context.window {
-        context.plan.requeue_at(window.until);
+        let delay = Options::of(context.settings).delay;
+        context
+            .plan
+            .requeue_at((DateTime::<Utc>::from(window.until) + delay).into());
     }
     context.findings.hold.is_some()
 }
@@ -271,6 +275,37 @@ pub(super) fn readable(context: &mut CronJobContext<'_>) -> Option<(Schedule, Zo
     }
 }
 
+/// A window has promised to catch up on the due times of the old schedule. After an edit, they wait as triggers.
+fn keep_owed_runs(context: &mut CronJobContext<'_>) {
+    let kept = match Options::of(context.settings).catch_up {
+        _ if context.window.is_none()
+            || context.spec().suspend == Some(true)
+            || deadline(context).is_some() =>
+        {
+            return;
+        }
+        CatchUp::None => return,
+        CatchUp::Latest => 1,
+        CatchUp::All => CAUGHT_UP_MAX,
+    };
+    let Some((schedule, zone, handled)) = since::handled(context.cron_job, context.snapshot.time_zones())
+    else {
+        return;
+    };
+    let from = cron_job::status(context.cron_job)
+        .last_schedule_time
+        .map_or(handled, |last| last.max(handled));
+    let owed = cron::last_due(&schedule, &zone, from.into(), context.now.into(), kept);
+    let mut waiting = triggers::of(&context.wanted);
+    waiting.extend(owed.into_iter().map(|due| Trigger {
+        due: due.into(),
+        suffix: Some(format!("w{:x}", due.timestamp())),
+        parameters: Default::default(),
+    }));
+    waiting.truncate(TRIGGERS_MAX);
+    triggers::store(&mut context.wanted, &waiting);
+}
+
 /// Where the search for due times begins: at the last start or the creation, but not before the schedule got its
 /// present text.
 fn start_of_search(
@@ -288,6 +323,7 @@ fn start_of_search(
         // Without a record, this is the first decision about the CronJob.
         None => created.unwrap_or(context.now).to_string(),
         Some(_) => {
+            keep_owed_runs(context);
             let why = "it waited for an earlier run when the schedule was changed";
             let queued = cron_job::queued(context.cron_job);
             context

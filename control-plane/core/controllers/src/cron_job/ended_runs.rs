@@ -31,10 +31,7 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
         .filter(has_ended)
         .map(|name| Run::find(snapshot, namespace, name))
         .collect();
-    if let Some(run) = runs
-        .iter()
-        .find(|run| run.jobs.iter().any(|job| step::run_end(job).is_none()))
-    {
+    if let Some(run) = runs.iter().find(|run| lacks_end(run)) {
         return record_end(context, run);
     }
     runs.retain(|run| {
@@ -79,6 +76,16 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
             }
         }
     }
+}
+
+/// Whether the end is not recorded yet, or a result has become known since.
+fn lacks_end(run: &Run<'_>) -> bool {
+    let is_corrected = || {
+        run.jobs.iter().any(|job| job::lost_work::stored(job).is_some())
+            && run.steps.iter().all(|step| step.job.is_some())
+            && RunState::recorded_in(run.jobs[0]) != RunState::of(&run.states())
+    };
+    run.jobs.iter().any(|job| step::run_end(job).is_none()) || is_corrected()
 }
 
 fn record_end(context: &mut CronJobContext<'_>, run: &Run<'_>) {

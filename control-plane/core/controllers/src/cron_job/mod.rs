@@ -24,6 +24,7 @@ mod triggered;
 use std::sync::Arc;
 
 use bosun_core::event;
+use bosun_core::kinds::cron_job::Options;
 use bosun_core::kinds::cron_job::unstarted::Unstarted;
 use bosun_core::kinds::{cron_job, job};
 use bosun_core::maintenance_window::{self, CLUSTER_WINDOW_ANNOTATION, MaintenanceWindow};
@@ -33,6 +34,7 @@ use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::batch_v1::{CronJob, CronJobStatus, Job};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
+use chrono::{DateTime, Utc};
 
 use crate::controller::Controller;
 
@@ -68,7 +70,7 @@ impl Controller for CronJobController {
                 let [old, new] = [&change.old, &change.new].map(|version| {
                     let found = Job::from_object(version.as_ref()?)?;
                     Some((
-                        job::outcome_of(found),
+                        job::result_word(found),
                         job::step::run_end(found),
                         found.metadata().deletion_timestamp,
                     ))
@@ -229,7 +231,12 @@ impl<'a> CronJobContext<'a> {
             steps,
             later_steps: steps[1..].iter().map(|step| step.as_ref().clone()).collect(),
             settings,
-            window: MaintenanceWindow::holding(snapshot, &cron_job.metadata().namespace, now),
+            // The jitter also delays the end of a window, so that the CronJobs do not all start then.
+            window: MaintenanceWindow::holding(
+                snapshot,
+                &cron_job.metadata().namespace,
+                (DateTime::<Utc>::from(now) - Options::of(settings).delay).into(),
+            ),
             findings: accounting::Findings::default(),
             plan: Plan::default(),
         }

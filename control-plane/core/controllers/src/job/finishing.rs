@@ -11,6 +11,7 @@ use bosun_proto::batch_v1::JobCondition;
 use bosun_proto::scalars::Time;
 
 use super::context::{Draft, JobContext};
+use super::late_ends;
 use super::pod_deletion::{self, Counted};
 use super::result::JobResult;
 use super::{PODS_PER_PLAN, pipeline_step, quota, start_after};
@@ -47,7 +48,18 @@ pub(super) fn plan(context: &JobContext<'_>, result: &JobResult) -> Plan {
         } else {
             JobOutcome::Failed
         };
-        let (told, all_are_told) = start_after::note_end(context, end);
+        late_ends::add_up(context, &mut draft.status);
+        // Later Jobs read a corrected result from this Job, and wait for an unknown one.
+        let is_corrected = draft
+            .status
+            .lost_work
+            .as_ref()
+            .is_some_and(|work| !work.result.is_empty());
+        let (told, all_are_told) = if is_corrected {
+            (Vec::new(), true)
+        } else {
+            start_after::note_end(context, end)
+        };
         draft.plan.writes.extend(told);
         if all_are_told {
             finish(context, &mut draft, result);

@@ -5,7 +5,7 @@
 //! agent reports their status.
 //!
 //! A decision takes these steps in order. The first one that writes something ends it, and the next decision is made
-//! on the new state: which pods belong to the Job ([`adoption`]); which have ended and are not counted
+//! on the new state: what returning nodes have told ([`late_ends`]); which pods belong to the Job ([`adoption`]); which have ended and are not counted
 //! ([`uncounted_pods`]); whether the Job waits for others ([`start_after`]); whether it has succeeded or failed
 //! ([`result`], [`finishing`]); how many pods should run ([`running`]). Nothing is remembered between decisions:
 //! back-off and deadlines follow from stored times.
@@ -16,6 +16,7 @@ pub mod context;
 mod finishing;
 mod gang_restart;
 mod indexes;
+mod late_ends;
 mod lost_pods;
 mod new_pods;
 mod pipeline_step;
@@ -119,6 +120,7 @@ impl Controller for JobController {
                 }
                 keys
             }
+            Object::LostPod(lost) => vec![Key::new(Kind::Job, &change.key.namespace, &lost.job)],
             _ => Vec::new(),
         };
         // Jobs that have waited for a quota decide first, so the oldest gets the room.
@@ -140,10 +142,13 @@ impl Controller for JobController {
         let Some(job) = snapshot.find_key::<Job>(key) else {
             return Plan::default();
         };
+        let context = JobContext::new(snapshot, job, now);
+        if let Some(plan) = late_ends::plan(&context) {
+            return plan;
+        }
         if !job::is_managed_here(job) {
             return Plan::default();
         }
-        let context = JobContext::new(snapshot, job, now);
         let changes = adoption::plan(&context);
         if !changes.writes.is_empty() {
             return changes;

@@ -28,7 +28,7 @@ pub(super) fn await_earlier_steps(context: &JobContext<'_>, status: &mut JobStat
     let run = Run::find(snapshot, &metadata.namespace, step::run_of(metadata)?);
     let before = run.steps_before(snapshot, &metadata.namespace, cron_job::owner_name(metadata)?);
     let mut jobs = before.iter().filter_map(|earlier| earlier.job);
-    if let Some(open) = jobs.find(|found| job::outcome_of(found).is_none()) {
+    if let Some(open) = jobs.find(|found| job::lost_work::settled_outcome(found).is_none()) {
         return Some(format!("job {} has finished", open.metadata().name));
     }
     for result in before.iter().filter_map(|earlier| run.result_of(earlier.name)) {

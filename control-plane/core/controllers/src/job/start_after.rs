@@ -213,6 +213,9 @@ fn check_predecessor(
             };
             Err(JobResult::failure(reason, why))
         }
+        None if other.is_some_and(|other| job::outcome_of(other).is_some()) => Ok(Some(format!(
+            "job {name} {wanted} (its result is unknown: see `bosun status`)"
+        ))),
         None if other.is_some() => Ok(Some(format!("job {name} {wanted}"))),
         None if run.is_some() && End::Failed.meets(named) => Ok(None),
         None => {
@@ -243,7 +246,7 @@ fn record_end(context: &JobContext<'_>, status: &mut JobStatus, name: &str) -> O
         .snapshot
         .find::<Job>(&context.job.metadata().namespace, name)
     {
-        let end = End::of(other, job::outcome_of(other)?);
+        let end = End::of(other, job::lost_work::settled_outcome(other)?);
         pipeline_step::pass_results(job::status(other), status);
         end
     } else {
@@ -299,7 +302,7 @@ pub(super) fn note_end(context: &JobContext<'_>, outcome: JobOutcome) -> (Vec<Wr
 pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let state = |object: &Option<Object>| {
         let job = object.as_ref().and_then(Job::from_object);
-        job.map(|job| job::outcome_of(job))
+        job.map(|job| (job::outcome_of(job), job::lost_work::settled_outcome(job)))
     };
     if state(&change.old) == state(&change.new) {
         return Vec::new();

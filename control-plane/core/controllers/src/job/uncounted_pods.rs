@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bosun_core::admission::deletion;
+use bosun_core::admission::lost_pods;
 use bosun_core::kinds::job::pods::{
     completion_index, failures_of_index, has_tracking_finalizer, ignored_failures_of_index,
     remove_tracking_finalizer,
@@ -11,6 +12,7 @@ use bosun_core::kinds::job::pods::{
 use bosun_core::kinds::job::retained_pods::{self, ends_its_job, is_needed, is_retained};
 use bosun_core::kinds::job::{self, counting, counts_ending_pods};
 use bosun_core::kinds::pod;
+use bosun_core::plan::PLAN_OBJECTS_MAX;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::batch_v1::Job;
@@ -31,11 +33,14 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
         has_tracking_finalizer(pod) && (pod::is_finished(pod) || (pod::is_terminating(pod) && at_deletion))
     };
     let mut plan = Plan::default();
-    for pod in context.closing.iter().filter(is_due).take(PODS_PER_PLAN) {
+    for pod in context.closing.iter().filter(is_due).take(PLAN_OBJECTS_MAX / 3) {
         let mut settled = pod.as_ref().clone();
         let count = counting::count_and_untrack(Some(context.job), &mut settled);
         plan.writes.extend(count.map(Write::Count));
-        plan.writes.push(write_of(pod, settled));
+        let write = write_of(pod, settled);
+        plan.writes
+            .extend(lost_pods::of_removed(context.snapshot, pod, &write, context.now));
+        plan.writes.push(write);
     }
     if plan.writes.is_empty() {
         let done = no_longer_needed(context).into_iter().take(PODS_PER_PLAN);

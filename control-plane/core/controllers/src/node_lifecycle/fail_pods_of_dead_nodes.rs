@@ -9,6 +9,7 @@ use bosun_core::admission::pod_status;
 use bosun_core::kinds::{node, pod};
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::{Node, Pod, PodCondition};
+use bosun_proto::node_loss::awaits_permission;
 use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_for_its_node, watchdog};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
@@ -108,6 +109,8 @@ pub(super) fn has_replaceable_pods(snapshot: &Snapshot, node: &Node) -> bool {
 /// True for a pod that is not replaced yet, although its node is lost.
 fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
     match OnNodeLoss::of(pod) {
+        // It has not started, and now never will.
+        _ if awaits_permission(pod) => false,
         // It may run twice, so its deletion need not wait for the agent.
         OnNodeLoss::KeepOnNode => !pod::is_terminating(pod),
         OnNodeLoss::Wait if node::is_signed_off(node) && pod::is_terminating(pod) => false,

@@ -12,9 +12,11 @@ use std::sync::Arc;
 use bosun_core::kinds::{node, volume_holder};
 use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
+use bosun_core::results;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_core::volumes::holders;
 use bosun_proto::core_v1::Node;
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
@@ -44,7 +46,8 @@ impl Controller for NodeLifecycleController {
         snapshot.all::<Node>(None).map(|node| node.key()).collect()
     }
 
-    fn touched_by(&self, change: &Change, _snapshot: &Snapshot) -> Vec<Key> {
+    fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
+        let node_of = |lost: &LostPod| Key::new(Kind::Node, "", &lost.node);
         match change.key.kind {
             Kind::Node if change.new.is_some() => vec![change.key.clone()],
             Kind::PersistentVolume => volume_holder::of_version(change.old.as_ref())
@@ -52,6 +55,12 @@ impl Controller for NodeLifecycleController {
                 .filter(|holder| holder.fenced)
                 .map(|holder| Key::new(Kind::Node, "", &holder.node))
                 .collect(),
+            Kind::LostPod => Vec::from_iter(LostPod::from_object(change.object()).map(|lost| node_of(lost))),
+            // A deleted Job decides about no late success.
+            Kind::Job if change.new.is_none() => {
+                let lost = results::lost_pods_of(snapshot, change.object().metadata());
+                lost.into_iter().map(|lost| node_of(lost)).collect()
+            }
             _ => Vec::new(),
         }
     }
@@ -61,6 +70,10 @@ impl Controller for NodeLifecycleController {
             return Plan::default();
         };
         let mut tainted = stored.as_ref().clone();
+        let owes_ends = node::condition(stored, node::conditions::OWES_ENDS).is_some();
+        if owes_ends && !(node::reports_lost_pods(stored) && results::holds_back(snapshot, &key.name)) {
+            node::conditions::remove(&mut tainted, node::conditions::OWES_ENDS);
+        }
         node::taints::follow_conditions(&mut tainted, now);
         if !holders::has_stale_mounts(snapshot, &key.name) {
             let taints = &mut tainted.spec.get_or_insert_default().taints;
@@ -185,7 +198,10 @@ fn node_plan(snapshot: &Snapshot, stored: &Arc<Node>, finding: NodeFinding, now:
     match health {
         // Only a join ends that. These are the last heartbeats of the agent.
         NodeHealth::Reachable if node::is_signed_off(stored) => {}
-        NodeHealth::Reachable => holders::make_ready(snapshot, &mut changed, now),
+        NodeHealth::Reachable => {
+            results::await_answers(snapshot, &mut changed, now);
+            holders::make_ready(snapshot, &mut changed, now);
+        }
         NodeHealth::Unreachable | NodeHealth::Lost if may_be_healthy(stored, finding) => {
             why = ALL_SILENT;
             node::conditions::set_all_silent(&mut changed, why, now);

@@ -10,6 +10,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Backoff, Resource};
 
 use super::last_lines::lacks_line;
+use super::lost_runs::{self, LOST_POD};
 use super::news::CANNOT_START;
 use super::outage_kind::OutageKind;
 use super::pipeline_news::PIPELINE_RUN;
@@ -231,6 +232,9 @@ pub(super) fn is_over_before_told(problem: &Problem) -> bool {
 pub(super) fn headline(problem: &Problem) -> String {
     let (kind, namespace, name) = (&problem.kind, &problem.namespace, &problem.name);
     let slash = if namespace.is_empty() { "" } else { "/" };
+    if kind == LOST_POD {
+        return lost_runs::headline(problem);
+    }
     if let Some((during, after)) = OutageKind::of(problem).map(OutageKind::words) {
         let after = if problem.deleted { "was deleted" } else { after };
         let words = if problem.end_time.is_none() { during } else { after };
@@ -257,6 +261,7 @@ pub(super) fn headline(problem: &Problem) -> String {
     let subject = format!("{kind} {namespace}{slash}{name}");
     match problem.end_time {
         None => format!("{subject} {present}"),
+        Some(_) if problem.deleted => format!("{subject} {past}, and was deleted"),
         Some(_) if is_over_before_told(problem) => format!("{subject} {past}, but works now"),
         Some(_) => format!("{subject} is well again"),
     }
@@ -265,6 +270,9 @@ pub(super) fn headline(problem: &Problem) -> String {
 /// What has happened, how often, and the command that shows more.
 pub(super) fn detail(problem: &Problem) -> String {
     let (namespace, name) = (&problem.namespace, &problem.name);
+    if problem.kind == LOST_POD {
+        return lost_runs::detail(problem);
+    }
     let message = problem.message.trim_end_matches('.');
     if problem.end_time.is_some() && !is_over_before_told(problem) {
         return format!("Before: {message}");
@@ -290,7 +298,13 @@ pub(super) fn detail(problem: &Problem) -> String {
     };
     match problem.start_time.filter(|_| problem.count > 1) {
         Some(start) => format!(
-            "{message} ({} times since {start}). See: bosun {command}",
+            "{message} ({}{} times since {start}). See: bosun {command}",
+            // One Event may stand for many missed runs.
+            if problem.reason == "SkippedSchedule" {
+                "at least "
+            } else {
+                ""
+            },
             problem.count
         ),
         None => format!("{message}. See: bosun {command}"),

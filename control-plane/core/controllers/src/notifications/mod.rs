@@ -9,6 +9,7 @@
 
 mod address;
 pub mod last_lines;
+mod lost_runs;
 mod lost_work;
 mod message;
 mod message_job;
@@ -118,7 +119,7 @@ impl Controller for NotificationController {
         let pause = CHANGE_SECONDS + i64::try_from(more_seconds).unwrap_or(0);
         let next_change = stored.observed_time.unwrap_or_default().plus_seconds(pause);
         if has_come(next_change, now, pause) {
-            observe(snapshot, key, &mut wanted, now, &mut plan);
+            observe(snapshot, notification, &mut wanted, now, &mut plan);
             if wanted != *stored {
                 wanted.observed_version = i64::try_from(snapshot.version()).unwrap_or(i64::MAX);
                 wanted.observed_time = Some(now);
@@ -145,7 +146,14 @@ fn concerned_by<'a>(snapshot: &'a Snapshot, namespace: &str) -> Vec<&'a Arc<Noti
 }
 
 /// Brings the list of problems up to date.
-fn observe(snapshot: &Snapshot, key: &Key, status: &mut NotificationStatus, now: Time, plan: &mut Plan) {
+fn observe(
+    snapshot: &Snapshot,
+    notification: &Notification,
+    status: &mut NotificationStatus,
+    now: Time,
+    plan: &mut Plan,
+) {
+    let key = notification.key();
     let is_central = key.namespace == CENTRAL_NAMESPACE;
     if status.observed_version == 0 {
         // What has failed before there was somebody to tell is no news.
@@ -159,12 +167,20 @@ fn observe(snapshot: &Snapshot, key: &Key, status: &mut NotificationStatus, now:
     if is_central {
         observe_nodes(snapshot, status, now, plan);
     }
-    // That somebody has deleted a failed Job is no news. The next scan ends the outage of a deleted object.
-    let problems = &mut status.problems;
-    problems.retain(|problem| {
-        problem.untold_since.is_some()
+    // That somebody has deleted a failed Job is no news for people, but an alert fires until it is ended. The next scan ends the outage
+    // of a deleted object.
+    status.problems.retain_mut(|problem| {
+        if problem.untold_since.is_some()
             || OutageKind::of(problem).is_some()
             || subject::exists(snapshot, problem)
+        {
+            return true;
+        }
+        problem.deleted = true;
+        problem.end_time = Some(now);
+        problem.untold_since = Some(now);
+        let address = address::of_secret(snapshot, &key.namespace, &spec(notification).secret_name);
+        address.is_ok_and(|address| webhook::keeps_alerts(&spec(notification).format, &address.url))
     });
 }
 

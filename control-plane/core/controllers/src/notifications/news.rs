@@ -6,17 +6,21 @@ use bosun_core::job_records::record_at;
 use bosun_core::kinds::cron_job;
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::deployment::{condition, status};
+use bosun_core::kinds::job::lost_work::UNKNOWN;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::problem::{self, Problem, Severity};
 use bosun_core::problems;
+use bosun_core::results;
 use bosun_core::state::Snapshot;
 use bosun_proto::apps_v1::{Deployment, DeploymentCondition};
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{Event, Pod};
 use bosun_proto::notifications_v1::NotificationStatus;
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
+use super::lost_runs;
 use super::pipeline_news;
 use super::subject::ProblemSubject;
 
@@ -58,6 +62,8 @@ pub(super) enum NewsKind {
         message: String,
         job: String,
     },
+    /// Something has become known about a lost pod. It is told once.
+    Finding { reason: &'static str, message: String },
     /// A Job or a rollout is complete.
     Success,
 }
@@ -67,13 +73,31 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
     let (time, kind) = match new {
         Object::Job(job) if job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION) => return None,
         Object::Job(job) if job::outcome_of(job).is_none() => stuck_job(old.and_then(Job::from_object), job)?,
+        Object::Job(job) if job::result_word(job) == Some(UNKNOWN) => {
+            if old
+                .and_then(Job::from_object)
+                .and_then(|old| job::result_word(old))
+                == Some(UNKNOWN)
+            {
+                return None;
+            }
+            (
+                job::finished_at(job::status(job))?,
+                lost_runs::of_job(job, &job.metadata().name)?,
+            )
+        }
+        Object::LostPod(lost) => lost_runs::of_change(
+            snapshot,
+            old.and_then(LostPod::from_object).map(AsRef::as_ref),
+            lost,
+        )?,
         Object::Job(job) if job::step::run_of(job.metadata()).is_some() => {
             pipeline_news::of_change(snapshot, old.and_then(Job::from_object).map(AsRef::as_ref), job)?
         }
         Object::Job(job) => {
             let had_ended = old
                 .and_then(Job::from_object)
-                .is_some_and(|old| job::outcome_of(old).is_some());
+                .is_some_and(|old| job::result_word(old) == job::result_word(job));
             if had_ended {
                 return None;
             }
@@ -84,15 +108,26 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
         Object::Deployment(deployment) => rollout(old.and_then(Deployment::from_object), deployment)?,
         _ => return None,
     };
-    Some(News {
-        subject: ProblemSubject::of(snapshot, new)?,
-        time,
-        kind,
-    })
+    let subject = ProblemSubject::of(snapshot, new)?;
+    if kind == NewsKind::Success
+        && Job::from_object(new).is_some_and(|job| open_failure(snapshot, job).is_some())
+    {
+        return None;
+    }
+    Some(News { subject, time, kind })
+}
+
+/// The name of a failed Job of the same CronJob or pipeline, whose work the success of this Job has not done.
+pub(super) fn open_failure(snapshot: &Snapshot, job: &Job) -> Option<String> {
+    let metadata = job.metadata();
+    let steps = job::step::steps_of(metadata).filter(|_| job::step::run_end(job).is_some());
+    let names = steps.map(|(step, _)| step).chain(cron_job::owner_name(metadata));
+    let mut owners = names.filter_map(|name| snapshot.find::<CronJob>(&metadata.namespace, name));
+    owners.find_map(|owner| Some(results::failed_runs::latest_open(snapshot, owner)?.job))
 }
 
 fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
-    let kind = match job::outcome_of(job)? {
+    let kind = match job::lost_work::settled_outcome(job)? {
         JobOutcome::Complete => NewsKind::Success,
         JobOutcome::Failed => NewsKind::Problem {
             reason: String::new(),
@@ -112,7 +147,7 @@ pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
         job,
         job.metadata().resource_version.parse().unwrap_or(0),
     );
-    Some(if record.cause == record.reason {
+    Some(if record.cause == record.reason || record.lost_work.is_some() {
         failure.message
     } else {
         record.message
@@ -215,7 +250,7 @@ fn before_history(
         let version = object.metadata().resource_version.parse::<u64>();
         version.is_ok_and(|version| observed < version && version <= until)
     };
-    let objects = [Kind::Deployment, Kind::Job, Kind::Event]
+    let objects = [Kind::Deployment, Kind::Job, Kind::LostPod, Kind::Event]
         .into_iter()
         .flat_map(|kind| snapshot.list(kind, namespace));
     let mut news: Vec<News> = objects
@@ -245,6 +280,6 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
             known.max(observed) >= Some(news.time)
         }
         NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
-        NewsKind::Success => false,
+        NewsKind::Success | NewsKind::Finding { .. } => false,
     }
 }

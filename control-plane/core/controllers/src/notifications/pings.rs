@@ -84,14 +84,17 @@ fn signal_of(job: &Job) -> Option<(Signal, Time)> {
         return Some(match RunState::recorded_in(job) {
             RunState::Running => (Signal::Start, status.start_time?),
             RunState::Complete => (Signal::Success, end?),
-            RunState::Failed | RunState::Stopped => (Signal::Failure, end?),
+            RunState::Failed | RunState::Unknown | RunState::Stopped => (Signal::Failure, end?),
         });
     }
-    Some(match job::outcome_of(job) {
-        Some(JobOutcome::Complete) => (Signal::Success, job::finished_at(status)?),
-        Some(JobOutcome::Failed) => (Signal::Failure, job::finished_at(status)?),
-        None => (Signal::Start, status.start_time?),
-    })
+    // An unknown result is a failure until it is corrected.
+    Some(
+        match job::lost_work::settled_outcome(job).or(job::outcome_of(job)) {
+            Some(JobOutcome::Complete) => (Signal::Success, job::finished_at(status)?),
+            Some(JobOutcome::Failed) => (Signal::Failure, job::finished_at(status)?),
+            None => (Signal::Start, status.start_time?),
+        },
+    )
 }
 
 /// The ping about a Job, if a CronJob with a watchdog controls it.
@@ -100,12 +103,21 @@ fn ping(snapshot: &Snapshot, job: &Job, signal: Signal) -> Option<Ping> {
     let owner = snapshot.owner(&metadata.namespace, kinds::controller_of(metadata)?)?;
     let cron_job = CronJob::from_object(owner)?;
     cron_job.metadata().annotations.get(PING_ANNOTATION)?;
+    let open = (signal == Signal::Success)
+        .then(|| news::open_failure(snapshot, job))
+        .flatten();
     Some(Ping {
         cron_job: cron_job.key(),
         job_uid: metadata.uid.clone(),
-        signal,
-        text: step::run_end(job)
-            .map(|end| end.message.clone())
+        signal: if open.is_some() { Signal::Failure } else { signal },
+        text: open
+            .map(|failed| {
+                format!(
+                    "job {} has succeeded, but has not done the work of the failed job {failed}",
+                    metadata.name
+                )
+            })
+            .or_else(|| Some(step::run_end(job)?.message.clone()))
             .or_else(|| news::failure_of(snapshot, job))
             .unwrap_or_default(),
     })

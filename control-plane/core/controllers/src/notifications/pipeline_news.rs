@@ -56,10 +56,11 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Job>, job: &Job) -> Op
                     },
                 ));
             }
-            RunState::Stopped | RunState::Failed | RunState::Running => {}
+            RunState::Stopped | RunState::Failed | RunState::Unknown | RunState::Running => {}
         }
     }
-    let time = job::finished_at(job::status(job)).filter(|_| old.and_then(job::outcome_of).is_none())?;
+    let time = job::finished_at(job::status(job))
+        .filter(|_| old.and_then(job::result_word) != job::result_word(job))?;
     let state = StepState::of_job(job);
     if state == StepState::Failed {
         let message = format!(

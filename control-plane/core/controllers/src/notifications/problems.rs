@@ -20,6 +20,17 @@ const REPEAT_MILLIS: i64 = 4 * 3_600_000;
 pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
     match &news.kind {
         NewsKind::Success => end(status, &news.subject, news.time, now),
+        NewsKind::Finding { reason, message } => {
+            status.problems.retain(|known| !news.subject.has(known));
+            let finding = new_problem(&news.subject, reason, message, "", news.time, now);
+            insert(
+                status,
+                Problem {
+                    end_time: Some(now),
+                    ..finding
+                },
+            );
+        }
         NewsKind::Problem { reason, message, job } => {
             let problem = new_problem(&news.subject, reason, message, job, news.time, now);
             match find(status, &news.subject) {

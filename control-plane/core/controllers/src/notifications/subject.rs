@@ -4,6 +4,7 @@ use std::fmt;
 
 use bosun_core::kinds;
 use bosun_core::kinds::job::retry::{RETRY_OF_ANNOTATION, first_name};
+use bosun_core::results;
 use bosun_core::state::Snapshot;
 use bosun_proto::apps_v1::Deployment;
 use bosun_proto::batch_v1::{CronJob, Job};
@@ -33,6 +34,10 @@ impl ProblemSubject {
     pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Self> {
         let metadata = object.metadata();
         let (kind, name) = match object {
+            Object::Job(job) if kinds::job::result_word(job) == Some(kinds::job::lost_work::UNKNOWN) => {
+                (Kind::LostPod, metadata.name.as_str())
+            }
+            Object::LostPod(lost) => (Kind::LostPod, lost.job.as_str()),
             Object::Job(job) => {
                 match super::pipeline_news::pipeline_of(job).or_else(|| kinds::cron_job::owner_name(metadata))
                 {
@@ -136,6 +141,7 @@ pub(super) fn exists(snapshot: &Snapshot, problem: &Problem) -> bool {
         "Job" => snapshot.find::<Job>(namespace, name).is_some(),
         "CronJob" => snapshot.find::<CronJob>(namespace, name).is_some(),
         "Deployment" => snapshot.find::<Deployment>(namespace, name).is_some(),
+        super::lost_runs::LOST_POD => results::with_job_name(snapshot, namespace, name).next().is_some(),
         "Node" => snapshot.find::<Node>("", name).is_some(),
         _ => true,
     }

@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use bosun_core::problems::RAN_TWICE;
 use bosun_proto::notifications_v1::Problem;
 use bosun_proto::scalars::Time;
 use serde_json::{Value, json};
 
 use super::address::Address;
+use super::lost_runs::LOST_POD;
 use super::message::{NotificationMessage, TEXT_BYTES_MAX, detail, headline, is_over_before_told};
 use super::outage_kind::OutageKind;
 
@@ -90,10 +92,15 @@ pub(super) fn repetition<'a>(
     problems: impl Iterator<Item = &'a Problem>,
     now: Time,
 ) -> Option<WebhookRequest> {
-    (format_of(format, &address.url) == ALERTMANAGER).then(|| {
+    keeps_alerts(format, &address.url).then(|| {
         let alerts = problems.map(|problem| alert(problem, now));
         WebhookRequest::with_json(address, &alerts.collect())
     })
+}
+
+/// Whether the receiver keeps an alert until it is told its end.
+pub(super) fn keeps_alerts(format: &str, url: &str) -> bool {
+    format_of(format, url) == ALERTMANAGER
 }
 
 /// The format of the spec or, without one, the format that the receiver at a well-known address takes.
@@ -138,14 +145,24 @@ fn host_and_path(url: &str) -> (&str, &str) {
 
 /// Slack takes these letters for markup, such as `<!channel>`, which calls everybody.
 fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
+    inert(text)
+        .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")
 }
 
+/// A zero-width space breaks the mentions and links that a Job's output may have: `@everyone`, `[text](url)`, `<at>` and bare addresses.
+fn inert(text: &str) -> String {
+    text.replace('@', "@\u{200b}")
+        .replace("](", "]\u{200b}(")
+        .replace("://", ":\u{200b}//")
+        .replace("www.", "www\u{200b}.")
+        .replace("<at", "<\u{200b}at")
+}
+
 /// An Adaptive Card, as the Workflows of Teams take it.
 fn teams_card(message: &NotificationMessage) -> Value {
-    let text = message.text();
+    let text = message.text_within(TEXT_BYTES_MAX, inert);
     let blocks = text.lines().enumerate().map(|(number, line)| {
         let weight = if number == 0 { "Bolder" } else { "Default" };
         json!({"type": "TextBlock", "text": line, "weight": weight, "wrap": true})
@@ -172,6 +189,8 @@ fn labels(problem: &Problem) -> Value {
         "CronJob" => "CronJobFailed",
         "Deployment" => "DeploymentHangs",
         "Node" => "NodeNotReady",
+        LOST_POD if problem.reason == RAN_TWICE => "JobRanTwice",
+        LOST_POD => "JobResultUnknown",
         _ => "BosunServerDown",
     };
     let name = OutageKind::of(problem).map_or(name, OutageKind::name);
@@ -254,6 +273,6 @@ fn webhook(message: &NotificationMessage) -> Value {
         "commonAnnotations": {},
         "externalURL": "",
         "alerts": alerts.collect::<Vec<_>>(),
-        "text": message.text(),
+        "text": message.text_within(TEXT_BYTES_MAX, inert),
     })
 }

@@ -161,7 +161,16 @@ impl Reading<'_> {
         let new = self
             .pods(key)
             .filter(|found| self.trial.is_placed(found) && !was_placed(found));
-        let nodes: BTreeSet<&String> = new.map(|found| &pod::spec(found).node_name).collect();
+        let new: Vec<&Arc<Pod>> = new.collect();
+        let mut needed = new
+            .first()
+            .into_iter()
+            .flat_map(|found| pod::settings_needed_by(found));
+        if let Some(missing) = needed.find(|setting| self.after.get(setting).is_none()) {
+            let message = format!("its new pods cannot start, because {missing} does not exist");
+            return Outcome::FitsNowhere.effect_on(key, message);
+        }
+        let nodes: BTreeSet<&String> = new.iter().map(|found| &pod::spec(found).node_name).collect();
         let mut message = match nodes.len() {
             0 => "it has enough pods on other nodes".to_owned(),
             count => format!(
@@ -169,6 +178,9 @@ impl Reading<'_> {
                 listing(nodes.into_iter().cloned(), count)
             ),
         };
+        if let Some(path) = new.first().and_then(|found| written_host_path(found)) {
+            message = format!("{message}, without the files in its hostPath {path}");
+        }
         let mut outcome = Outcome::Moves;
         if let Some(victims) = self.trial.victims.get(key) {
             let shown = victims
@@ -231,12 +243,14 @@ impl Reading<'_> {
             .find(|found| self.trial.dead.contains(&*pod::spec(found).node_name))
         {
             let name = &pod::spec(stays).node_name;
-            (
-                Outcome::WaitsForNode,
+            let message = if pod::awaits_node_admission(stays) {
+                format!("its spec.nodeName is {name}, so it runs on no other node")
+            } else {
                 format!(
                     "its pod is not replaced before `bosun declare-off {name}`, because it might still run"
-                ),
-            )
+                )
+            };
+            (Outcome::WaitsForNode, message)
         } else if let Some(waiting) = unplaced.iter().find(|found| pod::needs_node(found)) {
             self.without_node(waiting)
         } else if let Some(Object::Job(found)) = object.filter(|_| self.has_given_up(key)) {
@@ -323,6 +337,15 @@ impl Reading<'_> {
             ..Outcome::WaitsForData.effect_on(key, format!("{place}, and {backup}"))
         })
     }
+}
+
+/// A directory of the node to which the pod may write.
+fn written_host_path(found: &Pod) -> Option<&str> {
+    let spec = pod::spec(found);
+    spec.volumes.iter().find_map(|volume| {
+        let host_path = volume.volume_source.as_ref()?.host_path.as_ref()?;
+        bosun_core::volumes::holders::writes_to(spec, volume).then_some(host_path.path.as_str())
+    })
 }
 
 /// The pod as it was before the loss; `None` if the trial has created it.

@@ -25,10 +25,17 @@ pub fn record(cron_job: &mut CronJob, job: &Job, last_possible: Time) {
         return;
     };
     let last = recorded(cron_job).map(|(last, _)| last);
-    if last.is_some_and(|last| last >= end.whole_seconds() && last <= last_possible) {
+    let name = format!(" {}", job.metadata().name);
+    // The result of that Job may have been corrected.
+    let is_same = cron_job
+        .metadata()
+        .annotations
+        .get(LAST_RESULT_ANNOTATION)
+        .is_some_and(|text| text.ends_with(&name));
+    if !is_same && last.is_some_and(|last| last >= end.whole_seconds() && last <= last_possible) {
         return;
     }
-    let record = format!("{end} {result} {}", job.metadata().name);
+    let record = format!("{end} {result}{name}");
     let annotations = &mut cron_job.metadata_mut().annotations;
     annotations.insert(LAST_RESULT_ANNOTATION.to_owned(), record);
 }

@@ -30,7 +30,7 @@ pub struct MatchedRule {
 
 /// The first rule that matches; `None` when none does. Rules apply to pods of phase Failed only.
 pub fn decide(job: &Job, failed: &Pod) -> Option<MatchedRule> {
-    if pod::status(failed).phase != pod::phase::FAILED {
+    if pod::status(failed).phase != pod::phase::FAILED || job::node_losses::is_lost_unstarted(failed) {
         return None;
     }
     let rules = &job::spec(job).pod_failure_policy.as_ref()?.rules;

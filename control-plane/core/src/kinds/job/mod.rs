@@ -8,6 +8,7 @@ pub(super) mod defaults;
 pub mod failure_policy;
 pub mod gang;
 mod indexes;
+pub mod lost_work;
 pub mod node_losses;
 pub(super) mod only_indexes;
 pub mod pods;
@@ -53,12 +54,13 @@ impl Rules for Job {
         defaults::fill_spec(self.spec.get_or_insert_default());
     }
 
-    /// Clients of Kubernetes drop `status.nodeLosses`, which they do not know.
+    /// Clients of Kubernetes drop `status.nodeLosses` and `status.lostWork`, which they do not know.
     fn keep_stored(&mut self, stored: &Self) {
-        let recorded = &status(stored).node_losses;
-        if status(self).node_losses != *recorded {
+        let recorded = status(stored);
+        if status(self).node_losses != recorded.node_losses || status(self).lost_work != recorded.lost_work {
             let status = self.status.get_or_insert_default();
-            status.node_losses.clone_from(recorded);
+            status.node_losses.clone_from(&recorded.node_losses);
+            status.lost_work.clone_from(&recorded.lost_work);
         }
     }
 
@@ -195,8 +197,13 @@ pub fn outcome_of(job: &Job) -> Option<JobOutcome> {
     }
 }
 
-/// How the Job has finished, as people read it: Complete, Failed or, for a step of a pipeline, Skipped.
+/// How the Job has finished, as people read it: Complete, Failed, Unknown or, for a step of a pipeline, Skipped.
 pub fn result_word(job: &Job) -> Option<&'static str> {
+    lost_work::result(job).or_else(|| word_of_conditions(job))
+}
+
+/// [`result_word`] without what is known of lost pods.
+pub(crate) fn word_of_conditions(job: &Job) -> Option<&'static str> {
     outcome_of(job).map(|outcome| {
         if step::is_skipped(job) {
             step::SKIPPED

@@ -6,6 +6,7 @@
 
 use bosun_proto::batch_v1::{Job, JobNodeLoss, JobSpec, JobStatus};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
+use bosun_proto::node_loss::awaits_permission;
 use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_LOST, NODE_SHUTDOWN};
 use bosun_proto::scalars::Time;
 
@@ -36,7 +37,7 @@ pub fn scheduled_time_if_lost(pod: &Pod) -> Option<Time> {
     time.or(status.start_time).map(Time::whole_seconds)
 }
 
-fn is_stopped_by_node(pod: &Pod) -> bool {
+pub(crate) fn is_stopped_by_node(pod: &Pod) -> bool {
     let disruption = pod::condition(pod, "DisruptionTarget");
     disruption.is_some_and(|found| found.status == "True" && found.reason == "TerminationByKubelet")
 }
@@ -51,8 +52,14 @@ fn has_vanished(pod: &Pod) -> bool {
 
 /// The same as [`scheduled_time_if_lost`], for a pod that is to be added to `status.nodeLosses`. No rule of the failure policy may match it.
 pub(super) fn scheduled_time_if_excused(job: &Job, pod: &Pod) -> Option<Time> {
-    let scheduled = scheduled_time_if_lost(pod).filter(|_| tries_again(job::spec(job)))?;
+    let scheduled =
+        scheduled_time_if_lost(pod).filter(|_| tries_again(job::spec(job)) || awaits_permission(pod))?;
     (!is_full(job) || is_recorded(job, pod)).then_some(scheduled)
+}
+
+/// True for a pod that was lost with its node before it had the permission to start. It uses up no attempt.
+pub fn is_lost_unstarted(pod: &Pod) -> bool {
+    awaits_permission(pod) && scheduled_time_if_lost(pod).is_some()
 }
 
 /// True for a counted pod that was added to `status.nodeLosses`.

@@ -138,13 +138,15 @@ pub fn retry_from(job: &Job, step: &str, name: &str) -> Job {
 
 fn unfinished(job: &Job) -> Unfinished {
     let (spec, status) = (spec(job), status(job));
+    let late = super::lost_work::stored(job).cloned().unwrap_or_default();
     match spec.completions {
         None => Unfinished::Everything,
         Some(completions) if is_indexed(spec) => {
             let completed = Indexes::parse_lenient(&status.completed_indexes);
-            Unfinished::Indexes(completed.others_below(completions))
+            let late = Indexes::parse_lenient(&late.succeeded_indexes);
+            Unfinished::Indexes(completed.others_below(completions).without(&late))
         }
-        Some(completions) => Unfinished::Pods(completions.saturating_sub(status.succeeded).max(1)),
+        Some(completions) => Unfinished::Pods((completions - status.succeeded - late.succeeded).max(1)),
     }
 }
 

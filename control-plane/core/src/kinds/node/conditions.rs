@@ -142,6 +142,16 @@ pub fn set_unreachable(node: &mut Node, now: Time) {
     set_unknown(node, now);
 }
 
+/// The condition of a node that is back, and gets no pod until it has answered for its lost pods.
+pub const OWES_ENDS: &str = "bosun.dev/LostPods";
+
+/// Gives [`OWES_ENDS`] to a node that returns.
+pub(crate) fn set_owes_ends(node: &mut Node, now: Time) {
+    let message =
+        "the node gets no pod until it has told how its lost pods have ended; see `bosun get lostpods -A`";
+    set(node, OWES_ENDS, "True", ("EndsAwaited", message), now);
+}
+
 fn set_unknown(node: &mut Node, now: Time) {
     for condition_type in KNOWN_BY_THE_AGENT {
         let told = match node::condition(node, condition_type) {

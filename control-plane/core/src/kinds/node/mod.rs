@@ -345,6 +345,17 @@ pub fn enforces_network_policies(node: &Node) -> bool {
     (declares(node, POD_ADDRESSES) || declares(node, IMAGE_ADDRESSES)) && routed_pod_cidr(node).is_some()
 }
 
+/// Whether the node's agent asks for the permission to start, and answers for lost pods.
+pub fn reports_lost_pods(node: &Node) -> bool {
+    declares(node, bosun_proto::node_loss::REPORTS_LOST_PODS)
+}
+
+/// The id of the kernel's present boot, if the agent knows it.
+pub(crate) fn boot_id(node: &Node) -> Option<&String> {
+    let id = &status(node).node_info.as_ref()?.boot_id;
+    (!id.is_empty()).then_some(id)
+}
+
 fn declares(node: &Node, feature: &str) -> bool {
     let mut features = status(node).declared_features.iter();
     features.any(|declared| declared == feature)

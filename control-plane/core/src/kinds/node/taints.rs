@@ -15,7 +15,7 @@ pub const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 /// The value of the taint [`OUT_OF_SERVICE`] of a node that was declared off, is back, and may have stale mounts.
 const RELEASING_VOLUMES: &str = "releasing-volumes";
 /// The conditions that keep new pods away while they are True, and their taints.
-const BY_CONDITION: [(&str, &str); 6] = [
+const BY_CONDITION: [(&str, &str); 7] = [
     ("MemoryPressure", "node.kubernetes.io/memory-pressure"),
     ("DiskPressure", "node.kubernetes.io/disk-pressure"),
     ("PIDPressure", "node.kubernetes.io/pid-pressure"),
@@ -23,6 +23,7 @@ const BY_CONDITION: [(&str, &str); 6] = [
     // Running pods may continue: containers do not need their engine.
     ("ContainerRuntimeUnhealthy", NOT_READY),
     (SHUTTING_DOWN, NOT_READY),
+    (node::conditions::OWES_ENDS, "bosun.dev/lost-pods"),
 ];
 
 /// Adds and removes these taints. In other NoExecute taints, only a missing `timeAdded` is filled in.

@@ -34,7 +34,10 @@ pub use failure::{
 };
 pub use obstacle::{STARTING_REASONS, has_cause, is_held_up, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
-pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access, written_claims};
+pub use settings::{
+    claims_named_by, projected_tokens, settings_named_by, settings_needed_by, wants_api_access,
+    written_claims,
+};
 pub use unused_image::{UnusedImage, unused_image};
 pub(crate) use validation::ephemeral::errors as ephemeral_container_errors;
 

@@ -1,6 +1,6 @@
 //! Which ConfigMaps, Secrets, tokens and claims a pod needs: its node hears of them from the servers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_proto::core_v1::{
     Container, LocalObjectReference, Pod, PodSpec, ServiceAccount, ServiceAccountTokenProjection,
@@ -14,10 +14,21 @@ use super::{spec, token_volume};
 /// The ConfigMaps and Secrets that the pod's environment, volumes and imagePullSecrets name, whether or not they
 /// exist.
 pub fn settings_named_by(pod: &Pod) -> BTreeSet<Key> {
+    named_by(pod).into_keys().collect()
+}
+
+/// Those of [`settings_named_by`] without which the pod cannot start.
+pub fn settings_needed_by(pod: &Pod) -> impl Iterator<Item = Key> + use<> {
+    named_by(pod)
+        .into_iter()
+        .filter_map(|(key, is_needed)| is_needed.then_some(key))
+}
+
+fn named_by(pod: &Pod) -> BTreeMap<Key, bool> {
     let spec = spec(pod);
     let mut named = Named {
         namespace: &pod.metadata().namespace,
-        keys: BTreeSet::new(),
+        keys: BTreeMap::new(),
     };
     for container in spec.init_containers.iter().chain(&spec.containers) {
         named.by_container(container);
@@ -26,7 +37,7 @@ pub fn settings_named_by(pod: &Pod) -> BTreeSet<Key> {
         named.by_container(&ephemeral.to_container());
     }
     for secret in &spec.image_pull_secrets {
-        named.add_name(Kind::Secret, &secret.name);
+        named.add_name(Kind::Secret, &secret.name, Some(true));
     }
     for source in token_volume::volumes_for_agent(spec).filter_map(|volume| volume.volume_source.as_ref()) {
         named.by_volume(source);
@@ -74,17 +85,26 @@ pub fn wants_api_access(spec: &PodSpec, account: Option<&ServiceAccount>) -> boo
 
 struct Named<'a> {
     namespace: &'a str,
-    keys: BTreeSet<Key>,
+    /// With whether any reference is not optional.
+    keys: BTreeMap<Key, bool>,
 }
 
 impl Named<'_> {
     fn by_container(&mut self, container: &Container) {
         for source in &container.env_from {
             if let Some(config_map) = &source.config_map_ref {
-                self.add(Kind::ConfigMap, config_map.local_object_reference.as_ref());
+                self.add(
+                    Kind::ConfigMap,
+                    config_map.local_object_reference.as_ref(),
+                    config_map.optional,
+                );
             }
             if let Some(secret) = &source.secret_ref {
-                self.add(Kind::Secret, secret.local_object_reference.as_ref());
+                self.add(
+                    Kind::Secret,
+                    secret.local_object_reference.as_ref(),
+                    secret.optional,
+                );
             }
         }
         for source in container
@@ -93,41 +113,61 @@ impl Named<'_> {
             .filter_map(|variable| variable.value_from.as_ref())
         {
             if let Some(config_map) = &source.config_map_key_ref {
-                self.add(Kind::ConfigMap, config_map.local_object_reference.as_ref());
+                self.add(
+                    Kind::ConfigMap,
+                    config_map.local_object_reference.as_ref(),
+                    config_map.optional,
+                );
             }
             if let Some(secret) = &source.secret_key_ref {
-                self.add(Kind::Secret, secret.local_object_reference.as_ref());
+                self.add(
+                    Kind::Secret,
+                    secret.local_object_reference.as_ref(),
+                    secret.optional,
+                );
             }
         }
     }
 
     fn by_volume(&mut self, source: &VolumeSource) {
         if let Some(config_map) = &source.config_map {
-            self.add(Kind::ConfigMap, config_map.local_object_reference.as_ref());
+            self.add(
+                Kind::ConfigMap,
+                config_map.local_object_reference.as_ref(),
+                config_map.optional,
+            );
         }
         if let Some(secret) = &source.secret {
-            self.add_name(Kind::Secret, &secret.secret_name);
+            self.add_name(Kind::Secret, &secret.secret_name, secret.optional);
         }
         let projections = source.projected.iter().flat_map(|projected| &projected.sources);
         for projection in projections {
             if let Some(config_map) = &projection.config_map {
-                self.add(Kind::ConfigMap, config_map.local_object_reference.as_ref());
+                self.add(
+                    Kind::ConfigMap,
+                    config_map.local_object_reference.as_ref(),
+                    config_map.optional,
+                );
             }
             if let Some(secret) = &projection.secret {
-                self.add(Kind::Secret, secret.local_object_reference.as_ref());
+                self.add(
+                    Kind::Secret,
+                    secret.local_object_reference.as_ref(),
+                    secret.optional,
+                );
             }
         }
     }
 
-    fn add(&mut self, kind: Kind, reference: Option<&LocalObjectReference>) {
+    fn add(&mut self, kind: Kind, reference: Option<&LocalObjectReference>, optional: Option<bool>) {
         if let Some(reference) = reference {
-            self.add_name(kind, &reference.name);
+            self.add_name(kind, &reference.name, optional);
         }
     }
 
-    fn add_name(&mut self, kind: Kind, name: &str) {
+    fn add_name(&mut self, kind: Kind, name: &str, optional: Option<bool>) {
         if !name.is_empty() {
-            self.keys.insert(Key::new(kind, self.namespace, name));
+            *self.keys.entry(Key::new(kind, self.namespace, name)).or_default() |= optional != Some(true);
         }
     }
 }

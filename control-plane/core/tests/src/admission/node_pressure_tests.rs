@@ -1,10 +1,9 @@
 //! What follows from the pressure that a node reports.
 
-use bosun_core::admission::node_pressure::{report, success_during_shutdown, transitions};
+use bosun_core::admission::node_pressure::{report, transitions};
 use bosun_core::kinds::node;
 use bosun_proto::Kind;
-use bosun_proto::core_v1::{Node, NodeCondition, PodStatus};
-use bosun_proto::node_loss::SHUTTING_DOWN;
+use bosun_proto::core_v1::{Node, NodeCondition};
 
 use crate::Fixture;
 
@@ -83,30 +82,4 @@ fn whether_the_node_is_ready_is_not_for_its_agent_to_say() {
     let said = [says("Ready", "False"), says("Mine", "True")];
     assert_eq!(report(&fixture.snapshot(), "n1", &said, fixture.now()), None);
     assert_eq!(report(&fixture.snapshot(), "n9", &said, fixture.now()), None);
-}
-
-#[test]
-fn a_job_is_warned_once_of_a_success_during_a_shutdown() {
-    let mut fixture = Fixture::with_node();
-    fixture.apply(
-        "{apiVersion: batch/v1, kind: Job, metadata: {name: x}, spec: {template: {spec: {restartPolicy: Never, containers: \
-         [{name: main, image: busybox}]}}}}",
-    );
-    fixture.settle();
-    let warns = |fixture: &Fixture, phase: &str, said: &[NodeCondition]| {
-        let status = PodStatus {
-            phase: phase.into(),
-            ..PodStatus::default()
-        };
-        success_during_shutdown(&fixture.snapshot(), &fixture.pods()[0], &status, said).is_some()
-    };
-    let shutdown = [says(SHUTTING_DOWN, "True")];
-    assert!(!warns(&fixture, "Succeeded", &[]));
-    assert!(!warns(&fixture, "Failed", &shutdown));
-    assert!(warns(&fixture, "Succeeded", &shutdown));
-    let write = report(&fixture.snapshot(), "n1", &shutdown, fixture.now());
-    fixture.must(write.into_iter().collect());
-    assert!(warns(&fixture, "Succeeded", &[]));
-    fixture.finish(&fixture.pod_names()[0], 0);
-    assert!(!warns(&fixture, "Succeeded", &[]), "the report is repeated");
 }

@@ -9,7 +9,7 @@ mod dependencies_tests;
 mod deployment;
 mod garbage_collection;
 mod images_tests;
-mod job;
+pub(crate) mod job;
 mod namespace;
 mod node_lifecycle;
 mod object_limit_tests;

@@ -78,7 +78,7 @@ fn each_run_that_is_not_made_up_for_is_told() {
     assert!(
         missed.len() == 1
             && missed[0].starts_with("CronJob default/hourly has missed a run\nthe start at")
-            && missed[0].contains("(2 times since"),
+            && missed[0].contains("(at least 2 times since"),
         "{missed:?}"
     );
 }

@@ -16,6 +16,8 @@ use crate::Fixture;
 
 #[path = "cron_job_tests.rs"]
 mod cron_jobs;
+#[path = "lost_run_tests.rs"]
+mod lost_runs;
 #[path = "machine_tests.rs"]
 mod machines;
 #[path = "outage_tests.rs"]

@@ -25,6 +25,7 @@ fn evict(fixture: &mut Fixture) {
         for container in &mut status.container_statuses {
             let state = container.state.get_or_insert_default();
             state.running = None;
+            state.terminated.get_or_insert_default().exit_code = 137;
             state.terminated.get_or_insert_default().finished_at = Some(now);
         }
     });

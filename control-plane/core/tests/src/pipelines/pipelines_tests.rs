@@ -543,3 +543,28 @@ fn deleting_a_whole_retry_restores_no_success() {
     delete(&mut fixture, Kind::Job, "c-29453820-retry-1");
     check(&fixture, &["1 Stopped, deleted: c"]);
 }
+
+#[test]
+fn later_steps_wait_for_an_unknown_step_until_its_node_or_a_person_tells() {
+    use crate::controllers::job::results_tests::{add_node, answer, cluster, lose_node, say, start_all};
+    for word in ["node", "Complete", "Failed"] {
+        let mut fixture = cluster();
+        add_chain(&mut fixture, "", "");
+        fixture.advance(HOUR);
+        start_all(&mut fixture);
+        lose_node(&mut fixture);
+        add_node(&mut fixture, "b");
+        assert_eq!(fixture.pods().len(), 1);
+        assert!(retry(&mut fixture, "a", 1).is_err());
+        match word {
+            "node" => answer(&mut fixture, Some(0)),
+            _ => say(&mut fixture, &serde_json::json!({"resolved": word})),
+        }
+        if word == "Failed" {
+            check(&fixture, &["1 Failed, failed: a; skipped: b, c"]);
+        } else {
+            end_steps(&mut fixture, "b c", 1, 0);
+            check(&fixture, &["1 Complete, all 3 steps have succeeded"]);
+        }
+    }
+}

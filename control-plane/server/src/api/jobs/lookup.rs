@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_core::job_records::record_at;
+use bosun_core::kinds::cron_job::parameters::{self, Parameters};
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
@@ -68,7 +69,25 @@ pub(super) async fn result(
         word if word == JobOutcome::Failed.word() || word == bosun_core::kinds::job::step::SKIPPED => {
             Outcome::Failed
         }
+        job::lost_work::UNKNOWN => Outcome::Unknown,
         _ => Outcome::Deleted,
+    };
+    let record = match record.lost_work.as_ref().filter(|work| !work.result.is_empty()) {
+        Some(work) => JobRecord {
+            reason: if outcome == Outcome::Complete {
+                String::new()
+            } else {
+                record.reason
+            },
+            cause: if outcome == Outcome::Complete {
+                String::new()
+            } else {
+                record.cause
+            },
+            message: work.message.clone(),
+            ..record
+        },
+        None => record,
     };
     Ok(Some(JobResult {
         outcome: outcome.into(),
@@ -103,6 +122,20 @@ pub(super) async fn ended_pods(
         .as_ref()
         .and_then(|metadata| metadata.creation_timestamp);
     Ok((count(record.succeeded, record.failed), created))
+}
+
+/// The parameters of a Job's run; `None` if neither the Job nor its record is left.
+pub(super) async fn parameters(
+    operations: &Operations,
+    snapshot: &Snapshot,
+    key: &Key,
+    uid: &str,
+) -> Result<Option<Parameters>, Refusal> {
+    if let Some(job) = stored(snapshot, key, uid) {
+        return Ok(Some(parameters::of_job(job.metadata())));
+    }
+    let record = record_of_deleted(operations, snapshot, key, uid).await?;
+    Ok(record.metadata.map(|_| record.parameters))
 }
 
 async fn record_of_deleted(

@@ -141,8 +141,19 @@ impl Jobs for JobsService {
             let key = key_of(Kind::Job, &request.namespace, &request.name);
             let operations = self
                 .0
-                .authorize(requester, &AccessRequest::on_object("delete", &key))
+                .authorize(requester.clone(), &AccessRequest::on_object("delete", &key))
                 .await?;
+            let snapshot = operations.snapshot(Freshness::MostRecent).await?;
+            if let Some((cron_job, others)) = trigger::without_run(&snapshot, &key) {
+                let of_cron_job = self
+                    .0
+                    .authorize(requester, &AccessRequest::on_object("patch", &cron_job.key()))
+                    .await?;
+                return match trigger::store(&of_cron_job, cron_job, &others).await {
+                    Err(Refusal::Conflict(_, why)) => Err(Refusal::Unavailable(why)),
+                    stored => stored.map(|_| CancelJobResponse { had_ended: false }),
+                };
+            }
             let uid = lookup::uid_of(&operations, named(&key)?).await?;
             let snapshot = operations.replica().snapshot();
             if lookup::stored(&snapshot, &key, &uid).is_none_or(|job| outcome_of(job).is_some()) {

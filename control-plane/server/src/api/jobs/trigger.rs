@@ -3,6 +3,7 @@
 use bosun_core::admission::{Patch, PatchType};
 use bosun_core::kinds::cron_job::triggers::{self, Trigger};
 use bosun_core::refusal::Refusal;
+use bosun_core::state::Snapshot;
 use bosun_core::state::{NO_REQUEST, RequestId};
 use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::api::{TriggerRequest, TriggerResponse};
@@ -46,31 +47,24 @@ pub(super) async fn trigger(
             .find_key::<CronJob>(key)
             .ok_or_else(|| Refusal::NotFound(key.clone()))?;
         let mut waiting = triggers::of(cron_job);
-        if waiting.iter().any(|trigger| trigger.suffix == new.suffix) {
-            return Ok(response);
-        }
-        match lookup::uid_of(operations, &job).await {
-            Err(Refusal::NotFound(_)) => {}
-            found => return found.map(|_| response),
-        }
-        waiting.push(new.clone());
-        let annotations = serde_json::Value::from_iter(triggers::annotations(&waiting));
-        let document = json!({"metadata": {"resourceVersion": cron_job.metadata().resource_version, "annotations": annotations}});
-        let document = document.to_string();
-        let patch = Patch {
-            patch_type: PatchType::Merge,
-            document: document.as_bytes(),
-            unknown_fields: UnknownFields::Refuse,
-            other_uid_is_invalid: false,
-            is_for_older_autoscaler: false,
+        let earlier = match waiting.iter().find(|trigger| trigger.suffix == new.suffix) {
+            Some(waiting) => Some(Some(waiting.parameters.clone())),
+            None => match lookup::uid_of(operations, &job).await {
+                Err(Refusal::NotFound(_)) => None,
+                uid => Some(lookup::parameters(operations, &snapshot, &job, &uid?).await?),
+            },
         };
-        match operations
-            .patch(NO_REQUEST, key, &patch, false, &WriteOptions::default())
-            .await
-        {
+        match earlier {
+            Some(Some(parameters)) if parameters != new.parameters => {
+                return Err(Refusal::AlreadyExists(job));
+            }
+            Some(_) => return Ok(response),
+            None => waiting.push(new.clone()),
+        }
+        match store(operations, cron_job, &waiting).await {
             Err(Refusal::Conflict(..)) => {}
-            written => {
-                response.warnings = written?.warnings;
+            warnings => {
+                response.warnings = warnings?;
                 response.created = true;
                 return Ok(response);
             }
@@ -79,4 +73,45 @@ pub(super) async fn trigger(
     Err(Refusal::Unavailable(format!(
         "{key} changes all the time; try again"
     )))
+}
+
+/// The CronJob in which the run of this Job still waits, and its other triggers.
+pub(super) fn without_run<'a>(snapshot: &'a Snapshot, job: &Key) -> Option<(&'a CronJob, Vec<Trigger>)> {
+    let (name, suffix) = job.name.rsplit_once('-')?;
+    let cron_job = snapshot.find::<CronJob>(&job.namespace, name)?;
+    let mut waiting = triggers::of(cron_job);
+    waiting.remove(
+        waiting
+            .iter()
+            .position(|trigger| trigger.suffix.as_deref() == Some(suffix))?,
+    );
+    Some((cron_job, waiting))
+}
+
+/// Replaces the triggers, unless the CronJob has changed. Returns the warnings.
+pub(super) async fn store(
+    operations: &Operations,
+    cron_job: &CronJob,
+    waiting: &[Trigger],
+) -> Result<Vec<String>, Refusal> {
+    let annotations = serde_json::Value::from_iter(triggers::annotations(waiting));
+    let document = json!({"metadata": {"resourceVersion": cron_job.metadata().resource_version, "annotations": annotations}});
+    let document = document.to_string();
+    let patch = Patch {
+        patch_type: PatchType::Merge,
+        document: document.as_bytes(),
+        unknown_fields: UnknownFields::Refuse,
+        other_uid_is_invalid: false,
+        is_for_older_autoscaler: false,
+    };
+    let written = operations
+        .patch(
+            NO_REQUEST,
+            &cron_job.key(),
+            &patch,
+            false,
+            &WriteOptions::default(),
+        )
+        .await?;
+    Ok(written.warnings)
 }

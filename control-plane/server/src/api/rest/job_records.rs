@@ -70,10 +70,12 @@ impl Rest {
             since: time(query, "since")?,
             until: time(query, "until")?,
             with_due_times: query.flag("dueTimes"),
+            page_token: query.text("continue").to_owned(),
             ..selected(query.text("fieldSelector"))?
         };
-        let records = self.operations.job_records(request).await?.records;
-        let document = match representation {
+        let found = self.operations.job_records(request).await?;
+        let records = found.records;
+        let mut document = match representation {
             Representation::Table { api_version, .. } => self.table_of_records(api_version, &records),
             Representation::Full(_) | Representation::Metadata => json!({
                 "kind": format!("{KIND}List"),
@@ -82,6 +84,9 @@ impl Rest {
                 "items": records.iter().map(job_records::document).collect::<Vec<_>>(),
             }),
         };
+        if found.more {
+            document["metadata"]["continue"] = found.next_page_token.into();
+        }
         Ok(json_response(StatusCode::OK, &document))
     }
 

@@ -38,7 +38,7 @@ export function failedRecords(namespace) {
     const query = {fieldSelector: `result=${result}`, since: since(DAY), limitPerCronJob: FAILURES_EACH_MAX};
     return polled(path(namespace, query), SHORT_INTERVAL).value?.items ?? [];
   };
-  return [...withResult('Failed'), ...withResult('Deleted').filter(({cronJob}) => cronJob)]
+  return [...withResult('Failed'), ...withResult('Unknown'), ...withResult('Deleted').filter(({cronJob}) => cronJob)]
     .filter(({endTime}) => time(endTime) >= now() - DAY)
     .sort((a, b) => time(b.endTime) - time(a.endTime));
 }
@@ -97,6 +97,7 @@ export function jobOf(record, uid) {
       startTime,
       succeeded,
       failed,
+      lostWork: record.lostWork,
       completionTime: isComplete ? endTime : undefined,
       conditions: [{
         type: isComplete ? 'Complete' : 'Failed',

@@ -37,6 +37,10 @@ const trouble = (object) => problemOf(object) && stateOfProblem(problemOf(object
 export function jobState(job, pods = []) {
   const failed = condition(job, 'Failed');
   const waits = condition(job, 'bosun.dev/Waiting');
+  const lost = job.status?.lostWork;
+  if (lost?.result === 'Unknown') return state('bad', 'Unknown', lost.message);
+  if (lost?.twice && (lost.result === 'Complete' || condition(job, 'Complete'))) return state('warn', 'Ran twice', lost.message);
+  if (lost?.result === 'Complete') return state('good', 'Succeeded', lost.message);
   if (job.record?.result === 'Deleted') return state('quiet', 'Deleted', 'while it ran');
   if (condition(job, 'Complete')) return state('good', 'Succeeded');
   if (failed?.reason === 'Skipped') return state('quiet', 'Skipped', failed.message);

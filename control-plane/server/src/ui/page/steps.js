@@ -103,6 +103,7 @@ export const resultOf = (job, step) => condition(job, `bosun.dev/result.${step}`
 const ENDS = {
   Complete: {level: 'good', word: 'Succeeded'},
   Failed: {level: 'bad', word: 'Failed'},
+  Unknown: {level: 'bad', word: 'Unknown'},
   Stopped: {level: 'warn', word: 'Stopped'},
 };
 

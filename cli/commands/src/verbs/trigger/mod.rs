@@ -1,7 +1,10 @@
 //! Owns `bosun trigger`: asks for runs of a CronJob or a pipeline, now or for past due times. The CronJob controller starts them.
 
+mod backfill;
+mod past_runs;
+
 use super::change::change;
-use super::pipeline_runs;
+use super::{pipeline_runs, resolve};
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::names::reference;
@@ -9,24 +12,18 @@ use crate::output::terminal::print_line;
 use crate::target::{self, Target};
 use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
-use bosun_client::{Client, Query};
+use backfill::{Backfill, Repeat};
+use bosun_client::Client;
 use bosun_core::cron::{TimeZones, Zone};
-use bosun_core::kinds::cron_job::parameters::{self, Parameters};
+use bosun_core::kinds::cron_job;
 use bosun_core::kinds::cron_job::triggers::{self, TRIGGERS_MAX, Trigger};
-use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
-use bosun_core::kinds::is_controlled_by;
-use bosun_core::kinds::job::retry::retry_number;
-use bosun_core::kinds::job::{self, step};
-use bosun_core::pipelines::{RunState, StepState};
-use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::records_v1::JobRecord;
-use bosun_proto::{Key, Kind, Object, Resource as _, Time};
+use bosun_proto::batch_v1::CronJob;
+use bosun_proto::{Kind, Resource as _, Time};
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
 use clap::Args as ClapArgs;
+use past_runs::PastRuns;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// The arguments of `trigger`.
 #[derive(Debug, ClapArgs)]
@@ -52,6 +49,10 @@ pub struct Args {
     /// Run only the due times of the range whose latest run has failed or was stopped. They keep the parameters of that run
     #[arg(long, requires = "from", conflicts_with = "again")]
     failed: bool,
+    /// Also run the due times whose work may have been done: their result is unknown, their records are gone, or they ran under another
+    /// schedule or with other parameters
+    #[arg(long, requires = "from", conflicts_with = "again")]
+    unknown: bool,
     /// Give a variable of the template this value in these runs; may be given several times
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = super::command_pod::pair)]
     env: Vec<(String, String)>,
@@ -66,30 +67,16 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let cron_job = client.get_as::<CronJob>(context.namespace(), &name).await?;
     let (spec, key, now) = (cron_job::spec(&cron_job), cron_job.key(), context.now());
     let zone = TimeZones::default().find(spec.time_zone.as_deref())?;
-    let mut times = match args.from {
-        Some(from) => due_times(&cron_job, &zone, from, args.to, now)?,
-        None => vec![now.whole_seconds()],
-    };
     crate::minimum_version::require(&client).await?;
-    let had = if args.from.is_some() {
-        select(context, &client, &key, &args, &mut times).await?
-    } else {
-        BTreeMap::new()
+    let number = DateTime::<Utc>::from(now).timestamp_micros();
+    let new = match args.from {
+        Some(from) => backfill(context, &client, &cron_job, &zone, (from, number), &args).await?,
+        None => vec![Trigger {
+            due: now.whole_seconds(),
+            suffix: Some(suffix(number)),
+            parameters: args.env.iter().cloned().collect(),
+        }],
     };
-    let numbered = times.iter().zip(DateTime::<Utc>::from(now).timestamp_micros()..);
-    let new: Vec<Trigger> = numbered
-        .map(|(due, number)| Trigger {
-            due: *due,
-            suffix: (args.from.is_none() || had.contains_key(due)).then(|| suffix(number)),
-            parameters: had
-                .get(due)
-                .cloned()
-                .into_iter()
-                .flatten()
-                .chain(args.env.clone())
-                .collect(),
-        })
-        .collect();
     let written = change(&client, &key, args.dry_run.on(), |current| {
         let waiting = CronJob::from_object(current)
             .map(|current| triggers::of(current))
@@ -106,11 +93,61 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if let Some(written) = written {
         context.warn_all(&name, &written.warnings);
     }
-    for due in times {
-        let due = zone.render(due.into());
+    for trigger in new {
+        let due = zone.render(trigger.due.into());
         print_line(&format!("{name} triggered for {due}{}", args.dry_run.suffix()))?;
     }
     Ok(())
+}
+
+/// The runs for a range that begins at `from`. `number` makes the suffixes of additional runs.
+async fn backfill(
+    context: &CommandContext,
+    client: &Client,
+    cron_job: &CronJob,
+    zone: &Zone,
+    (from, number): (Bound, i64),
+    args: &Args,
+) -> Result<Vec<Trigger>> {
+    let (schedule, now) = (cron_job::schedule(cron_job)?, context.now());
+    let past = PastRuns::read(client, &cron_job.key()).await?;
+    let backfill = Backfill {
+        times: due_times(cron_job, zone, from, args.to, now)?,
+        is_in_range: &|due| {
+            let local = zone.local(due.into());
+            from.compare(local).is_le() && args.to.is_none_or(|to| to.compare(local).is_ge())
+        },
+        next_after: &|time| schedule.next_after(time.into(), zone).map(Time::from),
+        parameters: args.env.iter().cloned().collect(),
+        repeat: match () {
+            () if args.again => Repeat::All,
+            () if args.failed => Repeat::Failed,
+            () => Repeat::Nothing,
+        },
+        takes_risk: args.unknown,
+        now,
+    };
+    let choice = backfill.choose(&past)?;
+    choice.notes.iter().for_each(|note| context.terminal.note(note));
+    choice
+        .warnings
+        .iter()
+        .for_each(|warning| context.terminal.warning(warning));
+    let is_repeated = |due: Time| choice.runs.iter().any(|run| run.0 == due);
+    if !args.dry_run.on() && past.with_lost_pods.iter().any(|due| is_repeated(*due)) {
+        resolve::note_repetition(client, context.namespace(), |lost| {
+            past.steps.contains(&lost.cron_job) && lost.due_time.parse().is_ok_and(is_repeated)
+        })
+        .await?;
+    }
+    let runs = choice.runs.into_iter().zip(number..);
+    Ok(runs
+        .map(|((due, parameters), number)| Trigger {
+            due,
+            suffix: past.has_run(due).then(|| suffix(number)),
+            parameters,
+        })
+        .collect())
 }
 
 fn cron_job_name(words: &[String]) -> Result<String, UsageError> {
@@ -126,161 +163,6 @@ fn cron_job_name(words: &[String]) -> Result<String, UsageError> {
             )),
         },
     }
-}
-
-/// The due times whose latest run has failed or was stopped, with the parameters of that run.
-async fn failed_times(client: &Client, key: &Key) -> Result<BTreeMap<Time, Parameters>> {
-    let records = pipeline_runs::records_of(client, &key.namespace, &key.name).await?;
-    let jobs = client.list(&Query::new(Kind::Job, &key.namespace)).await?.items;
-    let mut attempts = attempts_without_pipeline(&records, &jobs, &key.name);
-    for run in pipeline_runs::find(client, &key.namespace, &key.name).await? {
-        attempts.push(Attempt {
-            end: run.end(),
-            due: run.due().to_owned(),
-            has_failed: matches!(run.state(), RunState::Failed | RunState::Stopped),
-            parameters: run.parameters().clone(),
-        });
-    }
-    // Times have whole seconds. Of two attempts in one second, the one that has not failed counts.
-    attempts.sort_by_key(|attempt| {
-        (
-            attempt.end.is_none() && !attempt.has_failed,
-            attempt.end,
-            !attempt.has_failed,
-        )
-    });
-    let latest: BTreeMap<Time, Attempt> = attempts
-        .into_iter()
-        .filter_map(|attempt| Some((attempt.due.parse().ok()?, attempt)))
-        .collect();
-    Ok(latest
-        .into_iter()
-        .filter_map(|(due, attempt)| attempt.has_failed.then_some((due, attempt.parameters)))
-        .collect())
-}
-
-/// A run of a pipeline, or a Job of a CronJob that runs by itself.
-struct Attempt {
-    due: String,
-    end: Option<Time>,
-    has_failed: bool,
-    parameters: Parameters,
-}
-
-fn attempts_without_pipeline(records: &[JobRecord], jobs: &[Object], name: &str) -> Vec<Attempt> {
-    // The record of a retry has no due time, but its name has the suffix of the Job that it retries.
-    fn suffix_of(record: &JobRecord) -> Option<&str> {
-        let name = record.metadata.as_ref()?.name.as_str();
-        name.rsplit('-').nth(if retry_number(name) > 0 { 2 } else { 0 })
-    }
-    let dated = records.iter().filter(|record| !record.due_time.is_empty());
-    let due_times: BTreeMap<_, _> = dated
-        .map(|record| (suffix_of(record), record.due_time.as_str()))
-        .collect();
-    let single = records
-        .iter()
-        .filter(|record| record.metadata.as_ref().and_then(step::run_of).is_none());
-    let ended = single.filter_map(|record| {
-        Some(Attempt {
-            due: (*due_times.get(&suffix_of(record))?).to_owned(),
-            end: record.end_time,
-            has_failed: StepState::of_record(record).needs_retry(),
-            parameters: record.parameters.clone(),
-        })
-    });
-    let own = jobs.iter().filter_map(Job::from_object).filter(|found| {
-        cron_job::owner_name(found.metadata()) == Some(name) && step::run_of(found.metadata()).is_none()
-    });
-    let present = own.filter_map(|found| {
-        Some(Attempt {
-            due: cron_job::due_time(found.metadata())?,
-            end: job::finished_at(job::status(found)),
-            has_failed: StepState::of_job(found).needs_retry(),
-            parameters: parameters::of_job(found.metadata()),
-        })
-    });
-    ended.chain(present).collect()
-}
-
-/// Leaves those due times of a range that the options ask for, and says why the others do not run. Returns those that have had a run,
-/// each with the parameters that its next run keeps.
-async fn select(
-    context: &CommandContext,
-    client: &Client,
-    key: &Key,
-    args: &Args,
-    times: &mut Vec<Time>,
-) -> Result<BTreeMap<Time, Parameters>> {
-    let (waiting, started) = times_with_run(client, key).await?;
-    let had: BTreeMap<_, _> = started
-        .union(&waiting)
-        .map(|due| (*due, Parameters::new()))
-        .collect();
-    if args.again {
-        return Ok(had);
-    }
-    let mut failed = failed_times(client, key).await?;
-    failed.retain(|due, _| times.contains(due) && !waiting.contains(due));
-    let (count, failures) = (times.len(), failed.len());
-    if args.failed {
-        times.retain(|due| failed.contains_key(due));
-        context
-            .terminal
-            .note(&format!("{failures} of {count} due times have failed."));
-        return Ok(failed);
-    }
-    times.retain(|due| !had.contains_key(due));
-    if times.len() < count {
-        let left_out = count - times.len();
-        context.terminal.note(&format!(
-            "{left_out} of {count} due times have a run already; --again runs them once more."
-        ));
-    }
-    if failures > 0 {
-        context.terminal.warning(&format!(
-            "{failures} of those runs have failed; --failed runs only those once more"
-        ));
-    }
-    Ok(had)
-}
-
-/// The due times whose run waits, and those with a Job or a record, in any step. A run moves through them in this order, so none is overlooked.
-async fn times_with_run(client: &Client, key: &Key) -> Result<(BTreeSet<Time>, BTreeSet<Time>)> {
-    let cron_jobs = client
-        .list(&Query::new(Kind::CronJob, &key.namespace))
-        .await?
-        .items;
-    let jobs = client.list(&Query::new(Kind::Job, &key.namespace)).await?.items;
-    let (mut waiting, mut times) = (BTreeSet::new(), BTreeSet::new());
-    for step in linked(&cron_jobs, &key.name) {
-        let records = pipeline_runs::records_of(client, &key.namespace, &step.metadata().name).await?;
-        let own = jobs
-            .iter()
-            .map(Object::metadata)
-            .filter(|job| is_controlled_by(job, step.metadata()));
-        let of_jobs = own.filter_map(|job| job.annotations.get(SCHEDULED_ANNOTATION));
-        let started = of_jobs.chain(records.iter().map(|record| &record.due_time));
-        times.extend(started.filter_map(|time| time.parse::<Time>().ok()));
-        waiting.extend(triggers::of(step).into_iter().map(|trigger| trigger.due));
-    }
-    Ok((waiting, times))
-}
-
-/// The CronJob of this name, and those that `bosun.dev/after` links with it.
-fn linked<'a>(cron_jobs: &'a [Object], name: &str) -> Vec<&'a Arc<CronJob>> {
-    let waits_for = |later: &CronJob, earlier: &CronJob| {
-        cron_job::predecessors(later)
-            .iter()
-            .any(|named| named.job == earlier.metadata().name)
-    };
-    let all = cron_jobs.iter().filter_map(CronJob::from_object);
-    let (mut to_visit, mut rest): (Vec<_>, Vec<_>) = all.partition(|step| step.metadata().name == name);
-    let mut found = Vec::new();
-    while let Some(step) = to_visit.pop() {
-        to_visit.extend(rest.extract_if(.., |other| waits_for(step, other) || waits_for(other, step)));
-        found.push(step);
-    }
-    found
 }
 
 /// The end of the Jobs' names in an additional run. The letter tells it from the minute of a due time.

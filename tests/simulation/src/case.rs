@@ -18,7 +18,7 @@ const FIXED_SEEDS: RangeInclusive<u64> = 1..=300;
 const FOUND_SEEDS: [u64; 3] = [100_219, 36_492_342, 961_428_788];
 
 /// The seeds of [`rollback`] in the sweep.
-const ROLLBACK_SEEDS: RangeInclusive<u64> = 1..=40;
+const ROLLBACK_SEEDS: RangeInclusive<u64> = 1..=50;
 
 /// One run.
 #[derive(Clone)]

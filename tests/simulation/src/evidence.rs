@@ -92,6 +92,10 @@ pub(crate) struct Notes {
     pub(crate) listed: Vec<Listed>,
     /// What each server says at the end about the due times of the frequent CronJob.
     pub(crate) due_times: BTreeMap<String, Vec<bosun_proto::records_v1::JobRecord>>,
+    /// The names of the Jobs that pay.
+    pub(crate) payments: Vec<String>,
+    /// Their records at the end, from each server.
+    pub(crate) payment_records: Vec<Vec<bosun_proto::records_v1::JobRecord>>,
     /// What the observer still waits for; empty once everything has converged.
     pub(crate) missing: Option<String>,
     pub(crate) lives: Vec<Life>,

@@ -30,6 +30,8 @@ const KEYS: &str = "/etc/cluster.keys";
 /// Where an agent looks whether something is mounted in a volume, before it removes the files.
 const MOUNTS: &str = "/proc/self/mountinfo";
 
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
 /// Small, so that a run of some seconds rolls segments, makes snapshots and sends them.
 fn storage() -> StorageLimits {
     StorageLimits {
@@ -145,6 +147,9 @@ pub(crate) async fn attend(
     let key = key_of(&machine.name);
     machine.identify_as(move || PeerIdentity::Key(key));
     provide(&machine.disk, MOUNTS, b"");
+    // It fails at the first start.
+    let _ = machine.disk.remove(Path::new(BOOT_ID));
+    provide(&machine.disk, BOOT_ID, machine.containers.boot_id().as_bytes());
     let host = machine.host();
     let runtime = machine.containers.runtime(host.clone(), images);
     let mut config = bosun_node_agent::Config::new(&*machine.name, servers, AGENT_DIRECTORY);

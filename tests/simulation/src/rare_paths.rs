@@ -26,6 +26,11 @@ pub(crate) enum RarePath {
     Repair,
     Snapshot,
     LostPod,
+    /// A Job has counted a success that a returning node has told.
+    LateSuccess,
+    /// Such a success has come too late for its Job.
+    UncountedSuccess,
+    LostEvidence,
     TaintEviction,
     /// A pod has waited for the node that it names.
     AwaitedNode,
@@ -109,6 +114,9 @@ impl RarePath {
             Self::Repair,
             Self::Snapshot,
             Self::LostPod,
+            Self::LateSuccess,
+            Self::UncountedSuccess,
+            Self::LostEvidence,
             Self::TaintEviction,
             Self::AwaitedNode,
             Self::Feature(Feature::NodeNames),
@@ -152,6 +160,11 @@ impl RarePath {
                     (!status.nominated_node_name.is_empty()).then_some(Self::Reservation)
                 }
             }
+            Object::LostPod(lost) => match lost.counted {
+                Some(true) => Some(Self::LateSuccess),
+                Some(false) => Some(Self::UncountedSuccess),
+                None => (lost.end == job::lost_work::UNKNOWN).then_some(Self::LostEvidence),
+            },
             Object::Job(found) if job::step::is_skipped(found) => Some(Self::SkippedStep),
             Object::Job(found) if job::step::is_stopped(found) => Some(Self::StoppedStep),
             Object::Job(found) => {

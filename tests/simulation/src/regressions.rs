@@ -65,6 +65,7 @@ pub(crate) fn all() -> Vec<Regression> {
     });
     let small = [
         full_disks(),
+        lost_payments(),
         named_node_away(),
         cut_off_writer(),
         cut_off_writer_with_watchdog(),
@@ -93,6 +94,28 @@ fn cut_off_writer_with_watchdog() -> Regression {
     regression.name = "a_watchdog_resets_a_cut_off_writer";
     regression.shape.features.insert(Feature::Watchdogs);
     regression
+}
+
+/// A pod without retries started again after a power cut, and finished runs on a silent node were Failed for good.
+fn lost_payments() -> Regression {
+    let node = |number: u8| format!("node-{number}");
+    Regression {
+        name: "a_lost_run_has_a_true_result",
+        seed: 1,
+        shape: Shape {
+            servers: 1,
+            faults_end: Duration::from_secs(20),
+            ..Shape::pinned(&[Feature::Payments])
+        },
+        plan: plan([
+            (2_000, 7_000, Fault::Isolate(node(1))),
+            (4_000, 4_300, Fault::PowerCut(node(2))),
+            (6_000, 6_300, Fault::PowerCut(node(3))),
+            (9_000, 16_000, Fault::Isolate(node(2))),
+            (10_000, 10_300, Fault::PowerCut(node(1))),
+            (13_000, 19_000, Fault::PowerCut(node(3))),
+        ]),
+    }
 }
 
 /// Each replacement of a pod with `nodeName` was accepted on the dead node, and lost again.

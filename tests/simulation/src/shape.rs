@@ -59,6 +59,8 @@ pub(crate) enum Feature {
     SharedStorage,
     /// Each node has a watchdog.
     Watchdogs,
+    /// Short Jobs, most of them without retries, whose records are compared with what has run.
+    Payments,
 }
 
 impl Feature {
@@ -168,6 +170,11 @@ impl Shape {
         if survives_taints && !Dice::new(seed, "has node names").one_in(3) {
             shape.features.insert(Feature::NodeNames);
         }
+        // Before the upgrade, servers give no permissions.
+        let may_pay = !shape.has(Feature::NodeNames) && shape.upgrade_time(seed, 0).is_zero();
+        shape
+            .features
+            .extend((may_pay && Dice::new(seed, "has payments").one_in(4)).then_some(Feature::Payments));
         shape.draw_shared_storage(&Dice::new(seed, "has shared storage"));
         if shape.has(Feature::CronJobs) && faults_end < Duration::from_mins(1) {
             // Only frequent answers show that the servers were able to fire.

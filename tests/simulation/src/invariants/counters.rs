@@ -8,6 +8,7 @@ use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::{is_controlled_by, pod};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Event, Pod};
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
@@ -41,7 +42,11 @@ pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
         };
         let lost: i32 = status.node_losses.iter().map(|loss| loss.pods).sum();
         let says = (status.succeeded, status.failed + lost);
-        let is = (of_phase("Succeeded"), of_phase("Failed"));
+        // Such a pod stays Failed.
+        let lost_pods = notes.at_the_end(Kind::LostPod).filter_map(LostPod::from_object);
+        let late = lost_pods.filter(|lost| lost.job_uid == job.metadata().uid && lost.counted == Some(true));
+        let late = late.filter(|lost| well_ended.contains(&*lost.pod_uid));
+        let is = (of_phase("Succeeded") + late.count(), of_phase("Failed"));
         // A preempted or evicted pod is deleted, and may have ended either way before that.
         let gone = disrupted_and_gone(evidence, notes, job, &pods);
         // A stop deletes the one pod of a step.

@@ -30,6 +30,7 @@ mod progress;
 mod quotas;
 mod replicas;
 mod rest;
+mod results;
 mod reviews;
 mod sandboxes;
 mod scaling;
@@ -63,6 +64,7 @@ type Check = fn(&Evidence, &Notes) -> Result<(), String>;
 const ALL: &[(&str, Check)] = &[
     ("no late write reaches shared storage", late_writes::check),
     ("no fenced pod in two copies", copies::check),
+    ("no pod without retries starts twice", results::check_starts),
     ("init containers run again after a power cut", sandboxes::check),
     ("data goes only after its claim", volume_data::check),
     ("a volume is on one node", volume_nodes::check),
@@ -116,6 +118,11 @@ const ALL: &[(&str, Check)] = &[
     ("what was acknowledged is there", acknowledged::check),
     ("custom objects keep writes and rules", custom_objects::check),
     ("registers are linearizable", linearizable::check),
+    ("no Complete or Failed is false", results::check_truth),
+    (
+        "only lost evidence leaves a result unknown",
+        results::check_unknown,
+    ),
     ("Jobs count the ends of their pods", counters::check),
     (
         "no step of a pipeline is missed or doubled",

@@ -7,6 +7,7 @@ use bosun_proto::{Kind, Resource};
 use crate::evidence::{Evidence, Notes};
 use crate::settings::RARE_CRON_JOB;
 use crate::workload::keys;
+use crate::workload::payments;
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     for job in notes
@@ -21,8 +22,8 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         if job.metadata().name.starts_with(RARE_CRON_JOB) {
             return Err(format!("{} was started before it was due", job.key()));
         }
-        // Jobs with keys have a time to live of zero, so that a key outlasts its Job.
-        if job.metadata().namespace != keys::NAMESPACE
+        // Jobs with keys have a time to live of zero, so that a key outlasts its Job. The operator deletes some payments.
+        if ![keys::NAMESPACE, payments::NAMESPACE].contains(&&*job.metadata().namespace)
             && !notes.at_the_end(Kind::Job).any(|kept| kept.key() == job.key())
             && notes.missing.is_none()
         {

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_client::{Client, PatchKind, Query};
+use bosun_core::kinds::job;
 use bosun_core::kinds::job::retry::retry_from;
 use bosun_core::kinds::job::step::{STOP_ANNOTATION, is_cleanup, run_end};
 use bosun_proto::batch_v1::Job;
+use bosun_proto::records_v1::LostPod;
 use bosun_proto::{Kind, Object, Resource};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -21,8 +23,35 @@ pub(crate) const NAMESPACE: &str = "branches";
 /// The pause between two lists of the Jobs.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Creates the steps, and triggers one run.
+/// Creates the steps, triggers one run, and waits for its end.
 pub(super) async fn run_branches(operator: &Operator) {
+    tokio::select! {
+        biased;
+        () = Box::pin(run(operator)) => {}
+        () = resolve_unknown(operator) => {}
+    }
+}
+
+/// Later steps wait for a person if a node has lost the evidence.
+async fn resolve_unknown(operator: &Operator) {
+    loop {
+        sleep(LOOK).await;
+        let list = |client: Client| async move { client.list(&Query::new(Kind::LostPod, NAMESPACE)).await };
+        for lost in operator
+            .until_done(list)
+            .await
+            .items
+            .iter()
+            .filter_map(LostPod::from_object)
+        {
+            if lost.end == job::lost_work::UNKNOWN && lost.resolved.is_empty() {
+                operator.merge(&lost.key(), &json!({"resolved": "Failed"})).await;
+            }
+        }
+    }
+}
+
+async fn run(operator: &Operator) {
     let dice = operator.dice("branches");
     operator.create_namespace(NAMESPACE).await;
     sleep(dice.up_to(operator.shape().faults_end / 2)).await;
@@ -37,7 +66,7 @@ pub(super) async fn run_branches(operator: &Operator) {
         }
     }
     if dice.one_in(3) {
-        let jobs = jobs_once(operator, |_| true).await;
+        let jobs = jobs_once(operator, |jobs| !jobs.is_empty()).await;
         sleep(dice.milliseconds(0..=1_500)).await;
         for job in jobs.iter().rev().filter(|job| !is_cleanup(job.metadata())) {
             let (key, patch) = (
@@ -50,22 +79,30 @@ pub(super) async fn run_branches(operator: &Operator) {
         }
     }
     if dice.one_in(2) {
-        let jobs = jobs_once(operator, |job| run_end(job).is_some()).await;
+        let jobs = jobs_once(operator, have_results).await;
         let from = name(dice.index(jobs.len()));
         operator.evidence.notes().retried = Some(elapsed());
         let request = Object::from(retry_from(&jobs[0], &from, &format!("{from}-extra-retry-1")));
         operator.create(&request).await;
         operator.reach(RarePath::RetriedRun);
     }
+    jobs_once(operator, have_results).await;
 }
 
-/// The Jobs of the run in the order of their steps, as soon as one of them meets the condition.
-async fn jobs_once(operator: &Operator, condition: fn(&Job) -> bool) -> Vec<Arc<Job>> {
+fn have_results(jobs: &[Arc<Job>]) -> bool {
+    !jobs.is_empty()
+        && jobs
+            .iter()
+            .all(|found| run_end(found).is_some() && job::lost_work::settled_outcome(found).is_some())
+}
+
+/// The Jobs of the run in the order of their steps, as soon as they meet the condition.
+async fn jobs_once(operator: &Operator, condition: fn(&[Arc<Job>]) -> bool) -> Vec<Arc<Job>> {
     loop {
         let list = |client: Client| async move { client.list(&Query::new(Kind::Job, NAMESPACE)).await };
         let listed = operator.until_done(list).await.items;
         let jobs: Vec<Arc<Job>> = listed.iter().filter_map(Job::from_object).cloned().collect();
-        if jobs.iter().any(|job| condition(job)) {
+        if condition(&jobs) {
             return jobs;
         }
         sleep(LOOK).await;

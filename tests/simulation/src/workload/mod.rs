@@ -13,6 +13,7 @@ pub(crate) mod manifests;
 pub(crate) mod node_names;
 mod observer;
 mod operator;
+pub(crate) mod payments;
 mod pipeline;
 pub(crate) mod queue;
 pub(crate) mod quota;

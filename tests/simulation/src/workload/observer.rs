@@ -27,7 +27,8 @@ const REST_WITHIN: Duration = Duration::from_mins(1);
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The kinds whose objects change all the time. The others are only compared at the end.
-const WATCHED: [Kind; 10] = [
+const WATCHED: [Kind; 11] = [
+    Kind::LostPod,
     Kind::Pod,
     Kind::Job,
     Kind::CronJob,
@@ -41,7 +42,8 @@ const WATCHED: [Kind; 10] = [
 ];
 
 /// The kinds that have a state to wait for, those first that take longest.
-const AWAITED: [Kind; 6] = [
+const AWAITED: [Kind; 7] = [
+    Kind::LostPod,
     Kind::Job,
     Kind::StatefulSet,
     Kind::Deployment,
@@ -69,6 +71,9 @@ pub(crate) async fn observe(operator: &Operator) {
         return;
     }
     read_due_times(operator).await;
+    if shape.has(Feature::Payments) {
+        super::payments::read_records(operator).await;
+    }
     if shape.has(Feature::Restore) {
         evidence.notes().missing = Some("the restore has not ended".to_owned());
         restore(operator).await;

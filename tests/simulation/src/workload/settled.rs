@@ -3,6 +3,7 @@
 
 use bosun_core::kinds::cron_job::triggers;
 use bosun_core::kinds::job;
+use bosun_core::kinds::lost_pod;
 use bosun_core::kinds::persistent_volume::phase::RELEASED;
 use bosun_core::kinds::persistent_volume::{self, DELETE};
 use bosun_core::volumes::bin;
@@ -12,6 +13,7 @@ use bosun_proto::core_v1::{Node, NodeCondition, PersistentVolume, Pod, PodTempla
 use bosun_proto::{Object, Resource};
 
 use super::manifests::{is_pod_of, release_of};
+use super::payments;
 use super::{autoscaler, branches, custom_resources};
 
 /// Why one object is not as it has to be.
@@ -20,8 +22,13 @@ pub(super) fn unsettled(object: &Object) -> Option<String> {
         return Some(format!("{} is still being deleted", object.key()));
     }
     let well = match object {
-        // Steps of the drawn pipeline fail, or are skipped.
-        Object::Job(job) if job.metadata().namespace == branches::NAMESPACE => job::outcome_of(job).is_some(),
+        // These may fail, or be skipped.
+        Object::Job(job)
+            if [branches::NAMESPACE, payments::NAMESPACE].contains(&&*job.metadata().namespace) =>
+        {
+            job::outcome_of(job).is_some()
+        }
+        Object::LostPod(lost) => lost_pod::end(lost).is_some() && !lost_pod::is_undecided(lost),
         Object::Job(job) => is_complete(job),
         Object::CronJob(cron_job) => triggers::of(cron_job).is_empty(),
         Object::ReplicaSet(set) => is_full(set),

@@ -65,6 +65,7 @@ fn workload_of(feature: Feature, operator: &Operator) -> Option<LocalBoxFuture<'
         Feature::Autoscalers => autoscaler::autoscale(operator).boxed_local(),
         Feature::NodeNames => node_names::name_and_taint_nodes(operator).boxed_local(),
         Feature::SharedStorage => shared_storage::move_writer(operator).boxed_local(),
+        Feature::Payments => super::payments::pay(operator).boxed_local(),
         Feature::Jobs
         | Feature::Watchdogs
         | Feature::Rollouts

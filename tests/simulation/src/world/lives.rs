@@ -14,6 +14,8 @@ pub(crate) const JOB: &str = "SIM_JOB";
 pub(crate) const MEMBER: &str = "SIM_MEMBER";
 /// The environment variable of a container with the name of its step in a pipeline.
 pub(crate) const STEP: &str = "SIM_STEP";
+/// The environment variable of a container with the name of the payment that it makes.
+pub(crate) const PAYMENT: &str = "SIM_PAYMENT";
 /// The resource of which each node has a few devices.
 pub(crate) const DEVICE_RESOURCE: &str = "example.com/device";
 /// The environment variable of a container with how many of those devices it requests.
@@ -30,6 +32,10 @@ pub(crate) struct Life {
     pub(crate) member: Option<String>,
     /// The run of a pipeline, and the step.
     pub(crate) step: Option<(String, String)>,
+    pub(crate) payment: Option<String>,
+    /// A power cut has taken its exit code, and perhaps every trace of it.
+    pub(crate) is_forgotten: bool,
+    pub(crate) was_told_to_stop: bool,
     /// The names of the PersistentVolumes that it has.
     pub(crate) volumes: Vec<String>,
     /// The devices that it was told to use.
@@ -58,6 +64,9 @@ impl Life {
             id: id.clone(),
             job: variable(JOB).map(|job| (job, variable("JOB_COMPLETION_INDEX"))),
             member: variable(MEMBER),
+            payment: variable(PAYMENT),
+            is_forgotten: false,
+            was_told_to_stop: false,
             step: variable("BOSUN_RUN").zip(variable(STEP)),
             devices: devices.split_terminator(',').map(str::to_owned).collect(),
             devices_requested: variable(DEVICES_REQUESTED).map_or(0, |count| count.parse().expect("a count")),
@@ -88,6 +97,10 @@ impl Lives {
     pub(super) fn ended(&self, life: usize, at: Duration, exit_code: i32) {
         let mut lives = self.0.lock();
         lives[life].end = Some((at, exit_code));
+    }
+
+    pub(super) fn change<T>(&self, life: usize, change: impl FnOnce(&mut Life) -> T) -> T {
+        change(&mut self.0.lock()[life])
     }
 
     pub(super) fn end_of(&self, life: usize) -> Option<Duration> {

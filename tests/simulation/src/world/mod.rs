@@ -25,7 +25,7 @@ use export::Export;
 use identity::Identities;
 pub(crate) use identity::key_of;
 pub(crate) use links::{Impairment, Links};
-pub(crate) use lives::{DEVICE_RESOURCE, DEVICES_REQUESTED, JOB, Life, Lives, MEMBER, STEP};
+pub(crate) use lives::{DEVICE_RESOURCE, DEVICES_REQUESTED, JOB, Life, Lives, MEMBER, PAYMENT, STEP};
 pub(crate) use machine::{Care, Machine};
 pub(crate) use trace::Trace;
 pub(crate) use volumes::{VolumeData, Volumes};

@@ -21,6 +21,9 @@ use super::{Trace, Volumes, elapsed};
 use crate::rare_paths::RarePath;
 use crate::settings::WATCHDOG_TIME;
 
+/// How long a line of the journal may stay in the page cache.
+const UNSYNCED: Duration = Duration::from_secs(2);
+
 /// What runs on a machine. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Containers {
@@ -44,6 +47,7 @@ struct State {
     leased_at: Duration,
     forgotten: Option<ContainerId>,
     has_watchdog: bool,
+    boots: u32,
 }
 
 struct Container {
@@ -119,15 +123,24 @@ impl Containers {
         }
     }
 
-    /// Everything that ran is over, and its exit codes with it.
+    /// Everything that ran is over, and its exit codes with it. The journal also loses the latest payments, which it had not synced.
     pub(crate) fn lose_power(&self, now: Duration) {
         let mut state = self.lock();
         self.settle(&mut state, now);
-        for (id, container) in &mut state.containers {
-            if container.end.is_none() {
+        state.containers.retain(|id, container| {
+            let was_running = container.end.is_none();
+            if was_running {
                 self.end(id, container, End::killed(now, "ContainerStatusUnknown"));
             }
-        }
+            container.began.is_none_or(|(began, life)| {
+                self.lives.change(life, |life| {
+                    let is_erased = life.payment.is_some() && began + UNSYNCED > now;
+                    life.is_forgotten |= was_running || is_erased;
+                    !is_erased
+                })
+            })
+        });
+        state.boots += 1;
         state.lease = None;
         self.volumes.export.lose_power(&self.node);
     }
@@ -143,6 +156,10 @@ impl Containers {
             });
         }
         self.changed.notify_one();
+    }
+
+    pub(crate) fn boot_id(&self) -> String {
+        format!("{}-{}-boot", self.node, self.lock().boots)
     }
 
     pub(crate) fn add_watchdog(&self) {

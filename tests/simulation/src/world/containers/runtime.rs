@@ -338,6 +338,11 @@ impl Runtime for PlayedRuntime {
         else {
             return;
         };
+        if let Some((_, life)) = container.began {
+            self.containers
+                .lives
+                .change(life, |life| life.was_told_to_stop = true);
+        }
         let end = match signal {
             StopSignal::Terminate => End {
                 at: now + CLEAN_UP,

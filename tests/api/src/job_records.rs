@@ -117,3 +117,33 @@ async fn a_key_triggers_one_run_whose_record_has_the_parameters() {
     );
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_triggered_run_that_waits_keeps_its_parameters_and_can_be_cancelled() {
+    let server = TestServer::start().await;
+    let mut spec = job("")["spec"].clone();
+    spec["template"]["spec"]["containers"][0]["env"] = json!([{"name": "WHO", "value": "all"}]);
+    let spec = json!({"schedule": "@yearly", "concurrencyPolicy": "Forbid", "jobTemplate": {"spec": spec}});
+    server
+        .create(
+            json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "bill"}, "spec": spec}),
+        )
+        .await;
+    let trigger = |key: &str, who: &str| {
+        soon(server.client.trigger(TriggerRequest {
+            cron_job: "bill".into(),
+            env: [("WHO".to_owned(), who.to_owned())].into(),
+            key: key.into(),
+            ..TriggerRequest::default()
+        }))
+    };
+    trigger("first", "a").await.expect("a run that never ends");
+    let waiting = trigger("second", "a").await.expect("a run");
+    for key in ["first", "second"] {
+        assert!(trigger(key, "b").await.unwrap_err().is_already_exists());
+    }
+    soon(server.client.cancel_job("default", &waiting.name))
+        .await
+        .expect("it is withdrawn");
+    assert!(trigger("second", "b").await.expect("another run").created);
+}

@@ -156,3 +156,23 @@ async fn a_read_says_how_recent_it_must_be() {
     }
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_page_stays_below_the_size_that_clients_accept() {
+    let server = TestServer::start().await;
+    for number in 0..6 {
+        let metadata = json!({"name": format!("m{number}"), "labels": {"size": "large"}});
+        server.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"d": "x".repeat(900_000)}})).await;
+    }
+    let request = api::ListRequest {
+        kind: wire(Kind::ConfigMap),
+        label_selector: "size".into(),
+        limit: 500,
+        ..api::ListRequest::default()
+    };
+    let page = soon(server.objects().list(request))
+        .await
+        .expect("a page")
+        .into_inner();
+    assert_eq!((page.items.len(), page.r#continue.is_empty()), (3, false));
+}

@@ -54,7 +54,12 @@ pub fn correct(snapshot: &Snapshot, record: &mut JobRecord) {
     if own == super::DELETED && record.cron_job.is_empty() && work.result == lost_work::UNKNOWN {
         return;
     }
-    if let Some(decisive) = lost.iter().find(|lost| lost.pod == record.pod) {
+    // A Job that has counted only late successes has no pod that has succeeded.
+    let is_decisive =
+        |lost: &LostPod| lost.pod == record.pod || (record.pod.is_empty() && lost.counted == Some(true));
+    if let Some(decisive) = lost.iter().find(|lost| is_decisive(lost)) {
+        record.pod.clone_from(&decisive.pod);
+        record.node.clone_from(&decisive.node);
         record.exit_code = decisive.exit_code;
     }
     record.result.clone_from(if work.result.is_empty() {

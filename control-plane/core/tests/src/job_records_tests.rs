@@ -127,3 +127,31 @@ fn finished_jobs_are_found_without_the_history() {
     );
     assert_eq!(finished_since(&snapshot, snapshot.version()), []);
 }
+
+#[test]
+fn the_attempt_that_a_job_has_stopped_is_not_the_cause_of_its_failure() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(
+        "{apiVersion: batch/v1, kind: Job, metadata: {name: x}, spec: {backoffLimit: 1, template: {spec: {restartPolicy: OnFailure, \
+         containers: [{name: c, image: i}]}}}}",
+    );
+    fixture.settle();
+    let name = fixture.pod_names().remove(0);
+    let mut report = |phase: &str, state: serde_json::Value| {
+        let failed = serde_json::json!({"terminated": {"exitCode": 7, "reason": "Error"}});
+        let containers =
+            serde_json::json!([{"name": "c", "restartCount": 2, "state": state, "lastState": failed}]);
+        fixture.report(&name, phase == "Failed", |_, status| {
+            status.phase = phase.into();
+            status.container_statuses = serde_json::from_value(containers).unwrap();
+        });
+        fixture.advance(1);
+    };
+    report("Running", serde_json::json!({"running": {}}));
+    report(
+        "Failed",
+        serde_json::json!({"terminated": {"exitCode": 143, "finishedAt": "2026-01-01T00:00:01Z"}}),
+    );
+    let records = ended_since(&fixture.snapshot(), 0, fixture.now()).unwrap();
+    assert_eq!(records[0].exit_code, Some(7));
+}

@@ -55,7 +55,7 @@ impl Outcome {
 
     pub(super) fn effect(self, message: impl Into<String>) -> NodeLossEffect {
         NodeLossEffect {
-            outcome: format!("{self:?}"),
+            outcome: self.word(),
             survives: Some(self.survives()),
             message: message.into(),
             ..NodeLossEffect::default()
@@ -69,5 +69,9 @@ impl Outcome {
             name: key.name.to_string(),
             ..self.effect(message)
         }
+    }
+
+    pub(super) fn word(self) -> String {
+        format!("{self:?}")
     }
 }

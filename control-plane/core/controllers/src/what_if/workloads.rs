@@ -133,7 +133,9 @@ pub(super) fn effects(
             .filter(|lost| before_loss(question, lost).is_some());
         NodeLossEffect {
             pods: as_field(before.count()),
-            seconds: workload.whole_after,
+            seconds: workload
+                .whole_after
+                .filter(|_| effect.outcome != Outcome::FitsNowhere.word()),
             ..effect
         }
     };

@@ -124,3 +124,22 @@ fn only_alertmanager_gets_repetitions() {
         assert_eq!(has_alert, is_repeated.then_some(true), "{url}");
     }
 }
+
+#[test]
+fn the_deletion_of_a_failed_job_ends_its_alert_and_is_no_news_in_a_chat() {
+    for (url, messages_after) in [(ALERTMANAGER, 1), ("http://example.org/hook", 0)] {
+        let mut fixture = after_failures(1);
+        request_to(&mut fixture, url);
+        post_all(&mut fixture);
+        fixture.delete(
+            &Key::new(Kind::Job, "default", "nightly-export-customers-0"),
+            Some("Background"),
+        );
+        let told = messages(&mut fixture, 1);
+        assert!(
+            told.len() == messages_after && told.iter().all(|text| text.contains("was deleted")),
+            "{told:?}"
+        );
+        assert_eq!(status(&fixture.get::<Notification>("team")).problems, []);
+    }
+}

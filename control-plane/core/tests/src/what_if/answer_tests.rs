@@ -326,3 +326,29 @@ fn a_caller_learns_no_name_from_another_namespace() {
         ["Deployment w Preempts 33s: it runs again, for example on n2, and preempts other workloads"]
     );
 }
+
+#[test]
+fn obstacles_that_the_state_shows_are_named() {
+    for (in_pod, expected) in [
+        (
+            "volumes: [{name: v, secret: {secretName: gone}}]",
+            "FitsNowhere: its new pods cannot start, because",
+        ),
+        (
+            "volumes: [{name: v, secret: {secretName: gone, optional: true}}]",
+            "Moves",
+        ),
+        ("nodeName: n1", "its spec.nodeName is n1"),
+        (
+            "volumes: [{name: v, hostPath: {path: /srv}}], initContainers: [{name: i, image: x, volumeMounts: [{name: v, mountPath: /v}]}]",
+            "without the files in its hostPath /srv",
+        ),
+    ] {
+        let workload = Workload {
+            in_pod,
+            ..Workload::new("Deployment", "w")
+        };
+        let told = n1_dies(&cluster(&[workload.manifest()])).concat();
+        assert!(told.contains(expected), "{told}");
+    }
+}

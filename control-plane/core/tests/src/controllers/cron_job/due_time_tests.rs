@@ -234,3 +234,28 @@ fn a_year_of_suspension_is_one_row_and_costs_no_write() {
     assert_eq!(night.fixture.cron_job("c").metadata().resource_version, version);
     assert_eq!(night.rows(), [(1, 365 * 1_440, "Suspended Suspended".to_owned())]);
 }
+
+#[test]
+fn an_edit_of_the_schedule_keeps_the_runs_that_a_window_has_promised() {
+    for (catch_up, runs) in [("all", 2), ("latest", 1), ("none", 0)] {
+        let mut night = Night::new(&format!("bosun.dev/catch-up: {catch_up}"), "");
+        night.play("w..");
+        night.fixture.update::<CronJob>("c", |found| {
+            found.spec.get_or_insert_default().schedule = "@yearly".into()
+        });
+        night.play("..");
+        assert_eq!(night.fixture.pods().len(), runs, "{catch_up}");
+    }
+}
+
+#[test]
+fn jitter_also_delays_the_run_after_a_window() {
+    let start = |steps: &str| {
+        let mut night = Night::new("bosun.dev/jitter: 20s", "");
+        night.play(steps);
+        let created = night.fixture.pods()[0].metadata().creation_timestamp.unwrap();
+        created.seconds - night.start.seconds
+    };
+    let jitter = start("..") - 60;
+    assert_eq!((jitter > 0, start("w...")), (true, 155 + jitter));
+}

@@ -198,7 +198,7 @@ fn a_late_success_counts_and_withdraws_a_replacement_that_has_no_node() {
             ),
             (2, 2)
         );
-        assert_eq!(active(&fixture), []);
+        assert_eq!((active(&fixture), record(&fixture).node), (vec![], "a".into()));
     }
 }
 

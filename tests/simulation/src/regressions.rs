@@ -98,23 +98,33 @@ fn cut_off_writer_with_watchdog() -> Regression {
 
 /// A pod without retries started again after a power cut, and finished runs on a silent node were Failed for good.
 fn lost_payments() -> Regression {
-    let node = |number: u8| format!("node-{number}");
+    let node = |number: u64| format!("node-{number}");
+    let silences = (0..6).map(|turn| {
+        (
+            2_000 + 3_000 * turn,
+            7_000 + 3_000 * turn,
+            Fault::Isolate(node(1 + turn % 3)),
+        )
+    });
+    // So that some cuts come before the report of a start.
+    let slow_reports = (22_000, 48_000, Fault::SlowDisk(server(1), 60));
+    let cuts = (0..35).map(|turn| {
+        (
+            23_000 + 710 * turn,
+            23_100 + 710 * turn,
+            Fault::PowerCut(node(1 + turn % 3)),
+        )
+    });
     Regression {
         name: "a_lost_run_has_a_true_result",
         seed: 1,
         shape: Shape {
             servers: 1,
-            faults_end: Duration::from_secs(20),
+            faults_end: Duration::from_secs(48),
+            client_pause_max: Duration::from_millis(500),
             ..Shape::pinned(&[Feature::Payments])
         },
-        plan: plan([
-            (2_000, 7_000, Fault::Isolate(node(1))),
-            (4_000, 4_300, Fault::PowerCut(node(2))),
-            (6_000, 6_300, Fault::PowerCut(node(3))),
-            (9_000, 16_000, Fault::Isolate(node(2))),
-            (10_000, 10_300, Fault::PowerCut(node(1))),
-            (13_000, 19_000, Fault::PowerCut(node(3))),
-        ]),
+        plan: plan(silences.chain([slow_reports]).chain(cuts)),
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn pay(operator: &Operator) {
             .notes()
             .payments
             .push(created.metadata().name.clone());
-        sleep(PAUSE.max(faults_end / 60)).await;
+        sleep(PAUSE.max(faults_end / 200)).await;
         if dice.one_in(8) {
             delete_ended(operator).await;
         }

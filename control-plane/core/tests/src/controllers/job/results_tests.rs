@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
+use bosun_controllers::Controller;
+use bosun_controllers::job::JobController;
 use bosun_controllers::node_lifecycle;
 use bosun_core::admission::{self, lost_pods, pod_status};
 use bosun_core::job_records::{correct, record_at};
+use bosun_core::kinds::cron_job::triggers::{self, Trigger};
 use bosun_core::kinds::job::retry::retry_of;
 use bosun_core::kinds::{job, node, pod};
 use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::results;
+use bosun_core::state::Write;
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::node_loss::{REPORTS_LOST_PODS, delay, permitted_boot};
@@ -18,7 +22,7 @@ use serde_json::{Value, json};
 
 use crate::Fixture;
 
-const TEMPLATE: &str = "template: {spec: {restartPolicy: Never, containers: [{name: c, image: i}]}}";
+const TEMPLATE: &str = "template: {spec: {restartPolicy: Never, containers: [{name: c, image: i, env: [{name: WHO, value: all}]}]}}";
 
 pub(crate) fn add_node(fixture: &mut Fixture, name: &str) {
     fixture.add_node_with(name, "process", &[REPORTS_LOST_PODS]);
@@ -65,6 +69,11 @@ pub(crate) fn lose_node(fixture: &mut Fixture) {
 
 /// Node `a` returns, and says that each of its lost pods has ended with this exit code. With `None`, it has lost the exit codes.
 pub(crate) fn answer(fixture: &mut Fixture, exit_code: Option<i32>) {
+    answer_unnoticed(fixture, exit_code);
+    fixture.settle();
+}
+
+fn answer_unnoticed(fixture: &mut Fixture, exit_code: Option<i32>) {
     fixture.set_node_health("a", NodeHealth::Reachable);
     fixture.settle();
     let reason = exit_code.map_or("ContainerStatusUnknown", |_| "Ended");
@@ -80,7 +89,6 @@ pub(crate) fn answer(fixture: &mut Fixture, exit_code: Option<i32>) {
         let status = serde_json::from_value(status.clone()).unwrap();
         fixture.must(vec![lost_pods::answer(&snapshot, lost, status, fixture.now())]);
     }
-    fixture.settle();
 }
 
 /// Changes each LostPod, as a person does.
@@ -200,6 +208,64 @@ fn a_late_success_counts_and_withdraws_a_replacement_that_has_no_node() {
         );
         assert_eq!((active(&fixture), record(&fixture).node), (vec![], "a".into()));
     }
+}
+
+#[test]
+fn the_count_and_the_withdrawal_are_one_transaction_whatever_other_indexes_do() {
+    let mut fixture = cluster();
+    add_node(&mut fixture, "b");
+    submit(
+        &mut fixture,
+        "completions: 2, parallelism: 2, completionMode: Indexed",
+    );
+    fixture.update::<Node>("b", |other| {
+        other.spec.get_or_insert_default().unschedulable = true
+    });
+    start_all(&mut fixture);
+    lose_node(&mut fixture);
+    fixture.advance(60);
+    answer_unnoticed(&mut fixture, Some(0));
+    let writes = JobController
+        .decide(&fixture.snapshot(), &fixture.job("x").key(), fixture.now())
+        .writes;
+    assert!(
+        writes
+            .iter()
+            .any(|write| matches!(write, Write::Count(count) if count.succeeded == 1))
+    );
+    fixture.must(writes);
+    let nodes: Vec<_> = active(&fixture)
+        .iter()
+        .map(|found| pod::spec(found).node_name.clone())
+        .collect();
+    assert_eq!(nodes, ["b"]);
+}
+
+#[test]
+fn a_late_success_completes_a_failed_job_only_if_nothing_else_is_missing() {
+    for (spec, before, after) in [
+        ("backoffLimit: 0, completions: 2", "Unknown", "Failed"),
+        ("activeDeadlineSeconds: 9", "Unknown", "Complete"),
+        ("activeDeadlineSeconds: 9, completions: 2", "Failed", "Failed"),
+    ] {
+        let mut fixture = lost(spec);
+        fixture.advance(60);
+        check(&fixture, before, 0);
+        answer(&mut fixture, Some(0));
+        check(&fixture, after, 0);
+    }
+}
+
+#[test]
+fn an_index_that_has_succeeded_twice_stands_for_no_other() {
+    let mut fixture = lost("completions: 2, completionMode: Indexed, backoffLimit: 1");
+    add_node(&mut fixture, "b");
+    for exit_code in [0, 1, 1] {
+        fixture.advance(60);
+        fixture.finish(&active(&fixture)[0].metadata().name, exit_code);
+    }
+    answer(&mut fixture, Some(0));
+    check(&fixture, "Failed", 1);
 }
 
 #[test]
@@ -372,6 +438,21 @@ fn only_the_same_work_clears_a_failure() {
     fixture.advance(3_600);
     let failed = end(&mut fixture, 1);
     assert_eq!(failed.as_deref(), Some("c-29453820"));
+    let for_one = Trigger {
+        due: fixture.now(),
+        suffix: Some("t1".into()),
+        parameters: [("WHO".into(), "one".into())].into(),
+    };
+    let patch = json!({"metadata": {"annotations": Value::from_iter(triggers::annotations(&[for_one]))}});
+    fixture
+        .try_patch(
+            &Key::new(Kind::CronJob, "default", "c"),
+            &patch,
+            admission::update,
+        )
+        .unwrap();
+    fixture.settle();
+    assert_eq!(end(&mut fixture, 0), failed);
     trigger(&mut fixture, "2025-12-01T00:00:00Z");
     assert_eq!(end(&mut fixture, 0), failed);
     fixture.advance(3_600);

@@ -6,6 +6,7 @@ mod checks;
 mod clients;
 mod cluster;
 mod container;
+mod ledger;
 mod login;
 mod run;
 mod settings;

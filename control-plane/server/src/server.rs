@@ -121,10 +121,7 @@ impl Server {
         // The header `date` tells other servers what the clock of this one shows. Everything else goes by the time of the majority.
         let (serving_host, host) = (host.clone(), replica.with_majority_time(host));
 
-        let from_keyring = leader::FromKeyring {
-            invitations: keys::early_invitations(keyring.as_ref()),
-            pod_keys: keyring.as_ref().map(PodKeys::of),
-        };
+        let from_keyring = from_keyring(keyring.as_ref());
         let sessions = Sessions::default();
         let stop = CancellationToken::new();
         let traces = traces(&replica, &host, &config, &membership_loop, &stop);
@@ -244,6 +241,13 @@ impl Server {
             traces.finished().await;
         }
         tracing::info!(address = %self.address, "stopped");
+    }
+}
+
+fn from_keyring(keyring: Option<&Keyring>) -> leader::FromKeyring {
+    leader::FromKeyring {
+        invitations: keys::early_invitations(keyring),
+        pod_keys: keyring.map(PodKeys::of),
     }
 }
 

@@ -39,14 +39,14 @@ impl Samples {
     }
 
     /// The usage of a container that this process has reaped. The kernel knows only the peak of the largest process, so the samples
-    /// count if several processes together have used more.
-    pub(crate) fn take_with(&self, id: &ContainerId, reaped: &Reaped) -> TotalUsage {
+    /// count if several processes together have used more, and the figure is a lower bound if the container `had_others`.
+    pub(crate) fn take_with(&self, id: &ContainerId, reaped: &Reaped, had_others: bool) -> TotalUsage {
         let sampled = self.take(id).unwrap_or_default();
         let is_sampled = sampled.peak_memory_bytes > reaped.peak_memory_bytes;
         TotalUsage {
             cpu_millis: millis(reaped.cpu).max(sampled.cpu_millis),
             peak_memory_bytes: reaped.peak_memory_bytes.max(sampled.peak_memory_bytes),
-            is_sampled,
+            is_sampled: is_sampled || had_others,
             is_memory_upper_bound: !is_sampled && reaped.peak_memory_bytes <= own_peak_memory(),
         }
     }
@@ -103,7 +103,12 @@ mod tests {
                 cpu: Duration::from_secs(8),
                 peak_memory_bytes: of_kernel,
             };
-            assert_eq!(facts(sampled(samples).take_with(&id, &reaped)), expected);
+            let had_others = false;
+            assert_eq!(
+                facts(sampled(samples).take_with(&id, &reaped, had_others)),
+                expected
+            );
+            assert!(sampled(samples).take_with(&id, &reaped, !had_others).is_sampled);
         }
     }
 }

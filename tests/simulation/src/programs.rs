@@ -147,8 +147,8 @@ pub(crate) async fn attend(
     let key = key_of(&machine.name);
     machine.identify_as(move || PeerIdentity::Key(key));
     provide(&machine.disk, MOUNTS, b"");
-    // It fails at the first start.
-    let _ = machine.disk.remove(Path::new(BOOT_ID));
+    // There is none at the first start.
+    machine.disk.remove(Path::new(BOOT_ID)).unwrap_or_default();
     provide(&machine.disk, BOOT_ID, machine.containers.boot_id().as_bytes());
     let host = machine.host();
     let runtime = machine.containers.runtime(host.clone(), images);

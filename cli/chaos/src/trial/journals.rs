@@ -37,6 +37,10 @@ impl Journal {
     }
 
     /// The containers that have exited with 0 since the last call, each with the uid of its pod. Some may come again.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the nodes are real processes with real files"
+    )]
     pub(super) fn new_successes(&mut self) -> io::Result<Vec<(String, String)>> {
         // Opened first, so that the end of a replaced file is read too.
         let present = File::open(&self.path)?;

@@ -25,12 +25,7 @@ use super::{
 pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime) -> PodRecord {
     let earlier_boot = super::once::earlier_boot(&pod);
     let reported = pod.status.take().unwrap_or_default();
-    let uid: Arc<str> = pod
-        .metadata
-        .as_ref()
-        .map(|meta| meta.uid.as_str())
-        .unwrap_or_default()
-        .into();
+    let uid: Arc<str> = pod.metadata().uid.as_str().into();
     let mut containers = Vec::new();
     if let Some(spec) = &pod.spec {
         for (index, container) in spec.init_containers.iter().enumerate() {
@@ -92,7 +87,12 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         recover(&mut record.containers[index], found, statuses, now);
         record.update_health(index);
     }
-    // The previous agent may have sent the signal.
+    note_interruptions(&mut record);
+    record
+}
+
+/// Marks the ended containers that the previous agent may have told to stop.
+fn note_interruptions(record: &mut PodRecord) {
     let metadata = record.pod.metadata();
     let grace = metadata.deletion_grace_period_seconds.unwrap_or(0);
     let deleted_at = metadata
@@ -104,7 +104,6 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
                 ended.reason == NODE_SHUTDOWN || deleted_at.is_some_and(|time| time <= ended.finished_at);
         }
     }
-    record
 }
 
 /// Puts the parts of the reported status into `pod` that decide how it runs.

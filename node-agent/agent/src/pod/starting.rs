@@ -81,19 +81,7 @@ pub(super) fn start(
                 advance.steps.push(Step::CheckPaths(spec.id, paths));
                 return;
             }
-            // Last of all, so that a node which is lost during a long pull costs no attempt.
-            if awaits_permission(&record.pod) {
-                record.containers[index].state = ContainerState::Waiting;
-                record.asks_to_start = true;
-                return;
-            }
-            if !record.has_begun() {
-                advance.notes.extend(api_access::obstacle(&record.pod, node));
-                advance.notes.extend(ignored_fields::obstacles(&record.pod, node));
-                advance.notes.extend(sysctls::obstacle(&record.pod, node));
-            }
-            record.containers[index].state = ContainerState::Starting;
-            advance.steps.push(Step::Start(Box::new(spec)));
+            launch(record, index, spec, node, advance);
         }
         Err(refusal) => {
             let container = &mut record.containers[index];
@@ -121,6 +109,29 @@ pub(super) fn start(
             };
         }
     }
+}
+
+/// Starts a container for which everything is ready, or asks for the permission.
+fn launch(
+    record: &mut PodRecord,
+    index: usize,
+    spec: ContainerSpec,
+    node: &NodeFacts,
+    advance: &mut Advance,
+) {
+    // Last of all, so that a node which is lost during a long pull costs no attempt.
+    if awaits_permission(&record.pod) {
+        record.containers[index].state = ContainerState::Waiting;
+        record.asks_to_start = true;
+        return;
+    }
+    if !record.has_begun() {
+        advance.notes.extend(api_access::obstacle(&record.pod, node));
+        advance.notes.extend(ignored_fields::obstacles(&record.pod, node));
+        advance.notes.extend(sysctls::obstacle(&record.pod, node));
+    }
+    record.containers[index].state = ContainerState::Starting;
+    advance.steps.push(Step::Start(Box::new(spec)));
 }
 
 /// Blocks a container whose pod has not begun, and would not get the sandbox of its RuntimeClass.

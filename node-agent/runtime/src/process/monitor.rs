@@ -230,11 +230,9 @@ pub(super) async fn monitor(
         pipes = watched => pipes,
         never = feed_if_attachable(streams.stdin, input) => match never {},
     };
-    if let Err(error) = &pipes {
-        tracing::error!(container = %id, %error, "cannot watch a process; killing it");
-    }
-    let has_several_processes = !matches!(outcome, background::Outcome::Finished)
-        || process_stat(&*shared.host.disk, pid.as_raw_nonzero().get()).is_some_and(|stat| stat.had_children);
+    let pipes = pipes
+        .inspect_err(|error| tracing::error!(container = %id, %error, "cannot watch a process; killing it"));
+    let had_others = had_other_processes(shared, &outcome, pid);
     let (reaped, running) = end_all(shared, id, pid, pid_namespace).await;
     let is_signalled = running
         .as_ref()
@@ -248,11 +246,7 @@ pub(super) async fn monitor(
     }
     let closed = output.close(shared.host.clock.wall());
     let mut ended = ended(reaped.map(|it| it.status), mark.started_at, finished_at);
-    ended.usage = reaped.map(|it| shared.runs.samples.take_with(id, &it));
-    if let Some(usage) = &mut ended.usage {
-        // The kernel knows only the peak of the largest one.
-        usage.is_sampled |= has_several_processes;
-    }
+    ended.usage = reaped.map(|it| shared.runs.samples.take_with(id, &it, had_others));
     ended.silent = closed.silent;
     if shared.ran_out_of_memory(group.as_ref(), ended.exit_code, is_signalled) {
         "OOMKilled".clone_into(&mut ended.reason);
@@ -329,6 +323,13 @@ impl Shared {
             &termination_message::last_lines(),
         )))
     }
+}
+
+/// Whether the container has had more than one process. The kernel knows only the peak memory of the largest.
+fn had_other_processes(shared: &Shared, outcome: &background::Outcome, leader: Pid) -> bool {
+    !matches!(outcome, background::Outcome::Finished)
+        || process_stat(&*shared.host.disk, leader.as_raw_nonzero().get())
+            .is_some_and(|stat| stat.had_children)
 }
 
 /// Kills what is left of the process group, processes that left it, and the sessions of exec commands. Reaps the

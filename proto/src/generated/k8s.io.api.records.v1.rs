@@ -137,7 +137,7 @@ pub struct LostPod {
     /// The Job has no retries.
     #[prost(bool, tag = "13")]
     pub at_most_once: bool,
-    /// The Job was to start another pod in its place.
+    /// Another pod of the Job has begun its work.
     #[prost(bool, tag = "14")]
     pub replaced: bool,
     /// What its node says: Succeeded, Failed, NotStarted, or Unknown if the node cannot tell. Empty until the node has answered.

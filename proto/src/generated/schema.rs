@@ -2274,7 +2274,7 @@ Field { name: "node", description: "Its node.", shape: Shape::One, value: Value:
 Field { name: "pod", description: "The name of the pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "podUid", description: "The uid of the pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "repeated", description: "Its work was started again.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "replaced", description: "The Job was to start another pod in its place.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "replaced", description: "Another pod of the Job has begun its work.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "resolved", description: "What a person has found out about the run: Complete or Failed.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "stepResult", description: "What it passes on to later steps of a pipeline.", shape: Shape::One, value: Value::Message(&M284), is_required: false, merging: &PLAIN },
 ] };

@@ -13,6 +13,7 @@ use bosun_proto::{Kind, Resource as _, Time};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// One run with the Jobs of all its retries.
 pub(super) struct PipelineRun {
@@ -53,9 +54,10 @@ pub(super) async fn find(
         ..Query::new(Kind::Job, namespace)
     };
     let listed = client.list(&query).await?.items;
+    let listed: Vec<&Arc<Job>> = listed.iter().filter_map(Job::from_object).collect();
     let mut jobs: Vec<StepJob> = listed
         .iter()
-        .filter_map(|job| StepJob::of_job(Job::from_object(job)?))
+        .filter_map(|job| StepJob::of_job(job, &listed))
         .collect();
     jobs.extend(
         records_of(client, namespace, cron_job)
@@ -209,13 +211,13 @@ impl StepJob {
         self.step == name || step::blocked_steps(&self.metadata).any(|blocked| blocked == name)
     }
 
-    fn of_job(job: &Job) -> Option<Self> {
+    fn of_job(job: &Job, others: &[&Arc<Job>]) -> Option<Self> {
         let metadata = job.metadata();
         Some(Self {
             metadata: metadata.clone(),
             step: cron_job::owner_name(metadata)?.to_owned(),
             due: cron_job::due_time(metadata)?,
-            state: StepState::of_job(job),
+            state: StepState::among(job, others),
             end: job::finished_at(job::status(job)),
             parameters: parameters::of_job(metadata),
         })

@@ -47,12 +47,12 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Finding::Complete => JobOutcome::Complete.word(),
         Finding::Failed => JobOutcome::Failed.word(),
     };
+    let usage =
+        || UsageError::new("name the Job of the run, as job/NAME; `bosun history --failed` lists them");
+    ensure!(super::pipeline_runs::named(&args.words).is_none(), usage());
     for target in target::parse(&args.words)? {
         let Target::Named(Kind::Job, name) = target else {
-            return Err(UsageError::new(
-                "name the Job of the run, as job/NAME; `bosun history --failed` lists them",
-            )
-            .into());
+            return Err(usage().into());
         };
         resolve(&client, context.namespace(), &name, result).await?;
         print_line(&format!("job/{name} resolved as {result}"))?;

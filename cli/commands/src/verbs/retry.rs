@@ -107,7 +107,7 @@ async fn named_job(context: &CommandContext, client: &Client, name: &str) -> Res
     let record = records.pop().ok_or(missing)?;
     if record.result == lost_work::UNKNOWN {
         bail!(
-            "job/{name} is deleted, and may have done its work: {}",
+            "job/{name} is deleted, so it cannot be copied, and it may have done its work: {}",
             lost_work::advice(context.namespace(), name)
         );
     }

@@ -254,9 +254,13 @@ fn condition(object: &Value, name: &str, status: &str) -> Verdict {
     let is_custom = is_custom_group(split_api_version(object["apiVersion"].as_str().unwrap_or_default()).0);
     match end.filter(|_| is_among(&OF_JOBS) && !is_custom) {
         Some((end, condition)) => Verdict::Never(format!(
-            "it will never be {wanted}: it is {end} ({}: {})",
+            "it will never be {wanted}: it is {end} ({}: {}){}",
             field(condition, "reason"),
-            field(condition, "message")
+            field(condition, "message"),
+            object["status"]["lostWork"]["result"]
+                .as_str()
+                .map(|result| format!(", although `bosun history` has the result {result}"))
+                .unwrap_or_default()
         )),
         None => Verdict::NotYet,
     }

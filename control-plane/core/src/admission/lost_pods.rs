@@ -140,9 +140,6 @@ fn new(snapshot: &Snapshot, of_job: &Pod, now: Time) -> Option<LostPod> {
         containers: names(&spec.containers),
         init_containers: names(&spec.init_containers),
         at_most_once: is_at_most_once(of_job) || has_retries == Some(false),
-        // The pods of a work queue take different items, so none stands for another.
-        replaced: has_retries == Some(true)
-            && owner.is_some_and(|owner| job::spec(owner).completions.is_some()),
         ..LostPod::default()
     };
     namespace_accepts(snapshot, &lost.key()).is_ok().then_some(lost)

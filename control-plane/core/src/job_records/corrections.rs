@@ -56,7 +56,7 @@ pub fn correct(snapshot: &Snapshot, record: &mut JobRecord) {
     }
     // A Job that has counted only late successes has no pod that has succeeded.
     let is_decisive =
-        |lost: &LostPod| lost.pod == record.pod || (record.pod.is_empty() && lost.counted == Some(true));
+        |lost: &LostPod| lost.pod == record.pod || (record.node.is_empty() && lost.counted == Some(true));
     if let Some(decisive) = lost.iter().find(|lost| is_decisive(lost)) {
         record.pod.clone_from(&decisive.pod);
         record.node.clone_from(&decisive.node);

@@ -37,7 +37,7 @@ impl Rules for LostPod {
     /// A client creates one only to resolve a run whose LostPods have expired, and must not make a node answer for it.
     fn prepare_create(&mut self, _now: Time) {
         self.node.clear();
-        self.end = PodEnd::Unknown.word().to_owned();
+        PodEnd::Unknown.word().clone_into(&mut self.end);
         self.at_most_once = true;
     }
 
@@ -112,6 +112,20 @@ pub fn ran_twice(lost: &LostPod) -> bool {
 
 /// What has become of the pod, for people.
 pub fn in_words(lost: &LostPod) -> String {
+    let words = end_in_words(lost);
+    if lost.resolved.is_empty()
+        || is_unknown(lost)
+        || (lost.resolved == "Complete") == (end(lost) == Some(PodEnd::Succeeded))
+    {
+        return words;
+    }
+    format!(
+        "{words}, although a person had resolved the run as {}",
+        lost.resolved
+    )
+}
+
+fn end_in_words(lost: &LostPod) -> String {
     let LostPod { pod, node, .. } = lost;
     match (end(lost), lost.exit_code) {
         _ if node.is_empty() => "nobody has seen the end of the run".to_owned(),

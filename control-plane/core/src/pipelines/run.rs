@@ -89,7 +89,7 @@ impl<'a> Run<'a> {
             {
                 return StepState::Deleted;
             }
-            return StepState::of_job(job);
+            return StepState::among(job, &self.jobs);
         }
         if self.result_of(name).is_some() {
             StepState::Complete
@@ -195,6 +195,16 @@ pub enum StepState {
 impl StepState {
     /// What stands before the failed steps in a [`Self::summary`].
     pub const FAILED_LABEL: &str = "failed:";
+
+    /// [`Self::of_job`], unless the other Jobs of its run show that the step was skipped in error. It has failed then.
+    pub fn among(job: &Job, jobs: &[&Arc<Job>]) -> Self {
+        let find = |name: &str| jobs.iter().copied().find(|other| other.metadata().name == name);
+        if job::lost_work::is_skipped_in_error(job, find) {
+            Self::Failed
+        } else {
+            Self::of_job(job)
+        }
+    }
 
     /// The state of a step whose Job exists.
     pub fn of_job(job: &Job) -> Self {

@@ -8,6 +8,7 @@ use bosun_proto::scalars::Time;
 
 use super::{BLOCKED, LATE, last_event, of_job};
 use crate::kinds::cron_job::{self, last_result};
+use crate::kinds::job::step::is_skipped;
 use crate::kinds::problem::{Problem, Severity};
 use crate::pipelines::Membership;
 use crate::results::failed_runs;
@@ -79,14 +80,16 @@ fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Op
 
 fn last_failure(snapshot: &Snapshot, cron_job: &CronJob) -> Option<Problem> {
     let run = failed_runs::latest_open(snapshot, cron_job)?;
-    match snapshot.find::<Job>(&cron_job.metadata().namespace, &run.job) {
-        Some(job) => of_job(snapshot, job),
-        None => {
-            let message = format!("its Job {} is deleted", run.job);
-            Some(Problem {
-                job: run.job,
-                ..Problem::new(Severity::Failed, "Failed", &message, run.end_time)
-            })
-        }
-    }
+    let message = match snapshot.find::<Job>(&cron_job.metadata().namespace, &run.job) {
+        Some(job) if is_skipped(job) => format!(
+            "its Job {0} was skipped on a result that has been corrected since; run `bosun retry job/{0}`",
+            run.job
+        ),
+        Some(job) => return of_job(snapshot, job),
+        None => format!("its Job {} is deleted", run.job),
+    };
+    Some(Problem {
+        job: run.job,
+        ..Problem::new(Severity::Failed, "Failed", &message, run.end_time)
+    })
 }

@@ -20,7 +20,11 @@ pub(super) fn of(snapshot: &Snapshot, lost: &LostPod) -> Option<Problem> {
     let is_open = is_owed || job.and_then(|job| lost_work::result(job)) == Some(UNKNOWN);
     let problem = match lost_pod::end(lost) {
         Some(PodEnd::Succeeded) if lost_pod::ran_twice(lost) => {
-            Problem::new(Severity::Failed, RAN_TWICE, &words, lost.answer_time)
+            let message = format!(
+                "{words}; check the work, and dismiss this with `bosun delete lostpod {} -n {}`",
+                metadata.name, metadata.namespace
+            );
+            Problem::new(Severity::Failed, RAN_TWICE, &message, lost.answer_time)
         }
         _ if lost.repeated || !lost.resolved.is_empty() => return None,
         None | Some(PodEnd::Unknown) if is_open => {

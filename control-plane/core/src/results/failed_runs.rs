@@ -19,6 +19,11 @@ pub fn current(snapshot: &Snapshot, cron_job: &CronJob) -> Vec<FailedRun> {
     let results = [JobOutcome::Complete.word(), JobOutcome::Failed.word()];
     let ended: Vec<(FailedRun, bool)> = jobs
         .filter_map(|job| {
+            if job::lost_work::is_skipped_in_error(job, |name| {
+                snapshot.find::<Job>(&job.metadata().namespace, name)
+            }) {
+                return Some((entry(job), true));
+            }
             let result = job::result_word(job).filter(|result| results.contains(result))?;
             Some((entry(job), result == JobOutcome::Failed.word()))
         })

@@ -53,7 +53,7 @@ const RIGHTS: &[Rights] = &[
         creates: &[Kind::Pod, Kind::LostPod],
         removes: Some(&[Kind::Pod]),
         changes: &[
-            (Some(Kind::LostPod), &["counted", "repeated"]),
+            (Some(Kind::LostPod), &["counted", "repeated", "replaced"]),
             (Some(Kind::Job), &["status"]),
             (Some(Kind::Pod), ENDING),
             (Some(Kind::Pod), OWNERS),

@@ -41,30 +41,25 @@ impl Backfill<'_> {
     pub(super) fn choose(&self, past: &PastRuns) -> Result<Choice> {
         let mut choice = Choice::default();
         let count = self.times.len();
-        let (failed, unknown) = (
-            self.ended(past, AttemptResult::Failed),
-            self.ended(past, AttemptResult::Unknown),
-        );
-        let has_same_run = |due: &Time| {
-            past.runs
-                .get(due)
-                .is_some_and(|runs| runs.contains_key(&self.parameters))
-        };
-        let open: Vec<Time> = self
-            .times
-            .iter()
-            .copied()
-            .filter(|due| !has_same_run(due))
-            .collect();
+        let failed = self.ended(past, AttemptResult::Failed);
+        let unknown = self.ended(past, AttemptResult::Unknown);
+        let open = self.without_run(past);
         let is_other_schedule = self.had_other_schedule(past);
         let doubts: Vec<(Time, &str)> = open
             .iter()
             .filter_map(|due| Some((*due, self.doubt(past, *due, is_other_schedule)?)))
             .collect();
         let asked = |due: &Time| (*due, self.parameters.clone());
+        let repeats_unknown = (!unknown.is_empty()).then(|| {
+            format!(
+                "Runs that are repeated although their result is unknown: {}.",
+                unknown.len()
+            )
+        });
         match self.repeat {
             Repeat::All => {
                 choice.runs = self.times.iter().map(asked).collect();
+                choice.notes.extend(repeats_unknown);
                 return Ok(choice);
             }
             Repeat::Failed => {
@@ -83,16 +78,8 @@ impl Backfill<'_> {
                 choice.runs = failed;
             }
             Repeat::Nothing => {
-                if let Some(((first, why), (last, _))) =
-                    doubts.first().zip(doubts.last()).filter(|_| !self.takes_risk)
-                {
-                    bail!(
-                        "nothing was triggered: the work of {} of {count} due times, from {first} to {last}, may have been done already, \
-                         because {why}. Check `bosun history --due-times`, and choose another range, or add --unknown to run them anyway",
-                        doubts.len()
-                    );
-                }
-                let had = count - open.len();
+                self.refuse_guesses(&doubts)?;
+                let had = (count - open.len()).saturating_sub(unknown.len());
                 choice.notes.extend((had > 0).then(|| {
                     format!("{had} of {count} due times have a run already; --again runs them once more.")
                 }));
@@ -107,15 +94,40 @@ impl Backfill<'_> {
         }
         if self.takes_risk {
             choice.runs.extend(unknown);
+            choice.notes.extend(repeats_unknown);
         } else if !unknown.is_empty() {
             choice.warnings.push(format!(
-                "{} runs have an unknown result, and are not repeated; `bosun resolve` records what you find out, and --unknown repeats them",
+                "runs that are left out because their result is unknown: {}; `bosun resolve` records what you find out, and --unknown repeats them",
                 unknown.len()
             ));
         }
         choice.runs.sort();
         choice.runs.dedup();
         Ok(choice)
+    }
+
+    /// The due times that have had no run with the wanted parameters.
+    fn without_run(&self, past: &PastRuns) -> Vec<Time> {
+        let has_run = |due: &Time| {
+            past.runs
+                .get(due)
+                .is_some_and(|runs| runs.contains_key(&self.parameters))
+        };
+        self.times.iter().copied().filter(|due| !has_run(due)).collect()
+    }
+
+    fn refuse_guesses(&self, doubts: &[(Time, &str)]) -> Result<()> {
+        if let Some(((first, why), (last, _))) =
+            doubts.first().zip(doubts.last()).filter(|_| !self.takes_risk)
+        {
+            bail!(
+                "nothing was triggered: the work of {} of {} due times, from {first} to {last}, may have been done already, \
+                 because {why}. Check `bosun history --due-times`, and choose another range, or add --unknown to run them anyway",
+                doubts.len(),
+                self.times.len()
+            );
+        }
+        Ok(())
     }
 
     /// The runs of the range whose latest attempt has this result, also those of an earlier schedule. They keep their parameters.

@@ -18,6 +18,9 @@ pub(super) const LOST_POD: &str = "LostPod";
 /// The reason of a result that has become known.
 const CORRECTED: &str = "Corrected";
 
+/// The reason of an unknown result that a person has accepted.
+const REPEATED: &str = "Repeated";
+
 /// That the result of a Job is unknown.
 pub(super) fn of_job(job: &Job, name: &str) -> Option<NewsKind> {
     Some(NewsKind::Problem {
@@ -53,7 +56,11 @@ pub(super) fn of_change(
         return None;
     }
     let kind = NewsKind::Finding {
-        reason: if twice.is_some() { RAN_TWICE } else { CORRECTED },
+        reason: match twice {
+            Some(_) => RAN_TWICE,
+            None if lost_pod::is_unknown(new) && new.resolved.is_empty() => REPEATED,
+            None => CORRECTED,
+        },
         message: twice.map_or(message, |lost| lost_pod::in_words(lost)),
     };
     Some((new.answer_time.unwrap_or_else(|| snapshot.time()), kind))
@@ -63,6 +70,7 @@ pub(super) fn headline(problem: &Problem) -> String {
     let words = match problem.reason.as_str() {
         UNKNOWN => "has an unknown result",
         RAN_TWICE => "has done work twice",
+        REPEATED => "is repeated, although its result is unknown",
         _ => "has a corrected result",
     };
     format!("Job {}/{} {words}", problem.namespace, problem.name)

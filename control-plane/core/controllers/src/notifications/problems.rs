@@ -1,5 +1,6 @@
 //! The list of problems in the status of a Notification: what is known, and what of it has still to be told.
 
+use bosun_core::problems::RAN_TWICE;
 use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
@@ -23,13 +24,9 @@ pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
         NewsKind::Finding { reason, message } => {
             status.problems.retain(|known| !news.subject.has(known));
             let finding = new_problem(&news.subject, reason, message, "", news.time, now);
-            insert(
-                status,
-                Problem {
-                    end_time: Some(now),
-                    ..finding
-                },
-            );
+            // Work that was done twice needs attention. Other findings end a problem.
+            let end_time = (*reason != RAN_TWICE).then_some(now);
+            insert(status, Problem { end_time, ..finding });
         }
         NewsKind::Problem { reason, message, job } => {
             let problem = new_problem(&news.subject, reason, message, job, news.time, now);

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use bosun_proto::Resource;
 use bosun_proto::batch_v1::{Job, LostWork};
 use bosun_proto::records_v1::LostPod;
 
-use super::{Indexes, JobOutcome, outcome_of, status};
+use super::{Indexes, JobOutcome, Predecessor, outcome_of, predecessors, status, step};
 use crate::kinds::lost_pod::{self, PodEnd};
 
 /// The result of a run that may have done its work, although nobody has seen that.
@@ -110,4 +111,22 @@ pub fn advice(namespace: &str, job: &str) -> String {
     format!(
         "check the work, and run `bosun resolve job/{job} -n {namespace} --as complete`, or `--as failed`; a node that returns answers by itself"
     )
+}
+
+/// Whether a step was skipped on a result that has been corrected since, so that it should have run. `find` gives the Job of a name.
+pub fn is_skipped_in_error<'a>(job: &Job, find: impl Fn(&str) -> Option<&'a Arc<Job>>) -> bool {
+    if !step::is_skipped(job) {
+        return false;
+    }
+    let named = predecessors(job.metadata()).unwrap_or_default();
+    let is_met = |named: &Predecessor| {
+        let earlier = find(&named.job).filter(|earlier| !step::is_skipped(earlier));
+        earlier
+            .and_then(|earlier| settled_outcome(earlier))
+            .is_some_and(|outcome| named.wanted.is_met_by(outcome))
+    };
+    named
+        .iter()
+        .any(|named| find(&named.job).is_some_and(|earlier| stored(earlier).is_some()))
+        && named.iter().all(is_met)
 }

@@ -562,6 +562,15 @@ fn later_steps_wait_for_an_unknown_step_until_its_node_or_a_person_tells() {
         }
         if word == "Failed" {
             check(&fixture, &["1 Failed, failed: a; skipped: b, c"]);
+            answer(&mut fixture, Some(0));
+            check(&fixture, &["1 Failed, failed: b; skipped: c"]);
+            assert!(
+                bosun_core::results::failed_runs::latest_open(&fixture.snapshot(), &fixture.cron_job("b"))
+                    .is_some()
+            );
+            retry(&mut fixture, "b", 1).unwrap();
+            end_steps(&mut fixture, "b c", 1, 0);
+            check(&fixture, &["1 Complete, all 3 steps have succeeded"]);
         } else {
             end_steps(&mut fixture, "b c", 1, 0);
             check(&fixture, &["1 Complete, all 3 steps have succeeded"]);

@@ -241,7 +241,7 @@ fn an_edit_of_the_schedule_keeps_the_runs_that_a_window_has_promised() {
         let mut night = Night::new(&format!("bosun.dev/catch-up: {catch_up}"), "");
         night.play("w..");
         night.fixture.update::<CronJob>("c", |found| {
-            found.spec.get_or_insert_default().schedule = "@yearly".into()
+            found.spec.get_or_insert_default().schedule = "@yearly".into();
         });
         night.play("..");
         assert_eq!(night.fixture.pods().len(), runs, "{catch_up}");

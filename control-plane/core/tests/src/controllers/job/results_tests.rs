@@ -219,7 +219,7 @@ fn the_count_and_the_withdrawal_are_one_transaction_whatever_other_indexes_do() 
         "completions: 2, parallelism: 2, completionMode: Indexed",
     );
     fixture.update::<Node>("b", |other| {
-        other.spec.get_or_insert_default().unschedulable = true
+        other.spec.get_or_insert_default().unschedulable = true;
     });
     start_all(&mut fixture);
     lose_node(&mut fixture);
@@ -266,6 +266,25 @@ fn an_index_that_has_succeeded_twice_stands_for_no_other() {
     }
     answer(&mut fixture, Some(0));
     check(&fixture, "Failed", 1);
+}
+
+#[test]
+fn the_work_of_a_deleted_job_was_done_twice_only_if_a_replacement_has_had_a_node() {
+    for twice in [0, 1] {
+        let mut fixture = lost("backoffLimit: 1");
+        if twice == 1 {
+            add_node(&mut fixture, "b");
+        }
+        fixture.advance(60);
+        let mut kept = record(&fixture);
+        fixture.delete(&Key::new(Kind::Job, "default", "x"), Some("Background"));
+        answer(&mut fixture, Some(0));
+        correct(&fixture.snapshot(), &mut kept);
+        assert_eq!(
+            (&*kept.result, kept.lost_work.unwrap().twice),
+            ("Complete", twice)
+        );
+    }
 }
 
 #[test]

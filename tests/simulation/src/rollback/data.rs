@@ -31,6 +31,8 @@ pub(super) struct Data {
     protected: BTreeSet<Directory>,
     /// The volumes with which the person has chosen to go on, whatever rows they lack. A choice counts once.
     pub(super) chosen: BTreeSet<String>,
+    /// The usual name of the volume of a claim that the person lets start empty. That is no choice of a directory with older rows.
+    pub(super) chosen_empty: Option<String>,
     /// The nodes that the restored backup lacks, each with the time by which it has joined and reported.
     pub(super) unknown_until: BTreeMap<String, Duration>,
     /// The directory that each copy or adopted directory is to replace, if the database has used it and its node is on.
@@ -68,12 +70,9 @@ impl Data {
             }
             let last_row = self.last_rows.get(&directory).copied().unwrap_or(0);
             // The directory of a claim that starts empty by choice has the time at the end of its name.
-            let is_chosen = self.chosen.remove(&directory.1)
-                || (last_row == 0
-                    && directory
-                        .1
-                        .rsplit_once('-')
-                        .is_some_and(|(start, _)| self.chosen.remove(start)));
+            let is_for_it = |start: &mut String| last_row == 0 && directory.1.starts_with(&*start);
+            let is_chosen =
+                self.chosen.remove(&directory.1) || self.chosen_empty.take_if(is_for_it).is_some();
             if last_row != self.acknowledged && !is_chosen {
                 let why = format!(
                     "{now:?}: the database runs with {directory:?}, which lacks row {}: {:#?}",

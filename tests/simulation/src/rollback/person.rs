@@ -159,7 +159,9 @@ impl Person<'_> {
         self.scenario.note("the database runs");
         self.perhaps_delete_old_claims().await;
         sleep(REPORT_TIME / 3).await;
-        self.scenario.lock().data.chosen.clear();
+        let data = &mut self.scenario.lock().data;
+        data.chosen.clear();
+        data.chosen_empty = None;
     }
 
     async fn follow_advice(&self) {
@@ -222,7 +224,11 @@ impl Person<'_> {
             self.are_all_nodes_back(view) || (has_data && !self.waits_for_nodes && self.dice.one_in(4));
         if goes_on && !view.claim.metadata().annotations.contains_key(ADOPT) {
             self.scenario.reach(RollbackPath::Doubted);
-            self.choose(&present);
+            if view.volume.is_some() {
+                self.choose(&present);
+            } else {
+                self.scenario.lock().data.chosen_empty = Some(present.clone());
+            }
             self.adopt(&present).await;
         }
     }
@@ -324,7 +330,9 @@ impl Person<'_> {
     /// The running container of the database.
     pub(super) async fn database(&self) -> Option<Life> {
         let found = self.client.get_as::<Pod>("default", DATABASE_POD).await.ok()?;
+        // Its init container has no volume.
         self.running(&found.metadata().uid)
+            .filter(|life| life.member.is_some())
     }
 
     /// The running container of the pod with this uid.

@@ -209,7 +209,7 @@ fn moves(table: &mut Table) {
     table.add(sized("room-ok", 10), "held", MOVED);
 
     let hanging = |name, lock| {
-        let script = format!("{lock} $MARK || touch $MARK/hung; trap '' TERM; {SLEEP}");
+        let script = format!("trap '' TERM; {lock} $MARK || touch $MARK/hung; {SLEEP}");
         with(
             server(name, &script),
             CONTAINER,

@@ -191,7 +191,8 @@ fn runs(history: &History, cron_job: &CronJob, records: &[JobRecord]) -> Vec<(Ti
         {
             let run = match record.result.as_str() {
                 "Complete" => Run::Complete,
-                "Deleted" => Run::Replaced,
+                // A lost pod makes the result of a replaced Job unknown.
+                result if [result, &record.job_result].contains(&"Deleted") => Run::Replaced,
                 SKIPPED => Run::NotNeeded,
                 _ => Run::Failed(format!("job/{} failed: {}", job.name, record.reason)),
             };

@@ -72,6 +72,7 @@ impl PastRuns {
                 .unwrap_or_default(),
             ..Self::default()
         };
+        let mut of_steps = Vec::new();
         for step in steps {
             let name = &step.metadata().name;
             for trigger in triggers::of(step) {
@@ -95,6 +96,8 @@ impl PastRuns {
                 "the servers have not sent all records of cronjob/{name}; upgrade them"
             );
             past.add_records(&found.records);
+            let is_step = |record: &JobRecord| record.metadata.as_ref().and_then(step::run_of).is_some();
+            of_steps.extend(found.records.into_iter().filter(is_step));
         }
         for run in pipeline_runs::find(client, &key.namespace, &key.name).await? {
             let result = match run.state() {
@@ -104,6 +107,20 @@ impl PastRuns {
             };
             if let Ok(due) = run.due().parse() {
                 past.add(due, run.parameters().clone(), run.end(), result);
+            }
+        }
+        // The runs from before this CronJob became a step.
+        for record in of_steps {
+            if let Ok(due) = record.due_time.parse() {
+                let attempt = Attempt {
+                    end: record.end_time,
+                    result: AttemptResult::Sound,
+                };
+                past.runs
+                    .entry(due)
+                    .or_default()
+                    .entry(record.parameters)
+                    .or_insert(attempt);
             }
         }
         Ok(past)

@@ -27,16 +27,18 @@ pub(crate) fn unmet(snapshot: &Snapshot, namespace: &str, dependency: Dependency
     let mut has_failed = false;
     let text = match dependency {
         Dependency::Job(name) => {
-            let outcome = snapshot
-                .find::<Job>(namespace, name)
-                .map(|found| job::lost_work::settled_outcome(found));
+            let find = |name: &str| snapshot.find::<Job>(namespace, name);
+            let outcome = find(name)
+                .map(|first| job::lost_work::settled_outcome(job::retry::last_attempt(first, find)));
             has_failed = outcome == Some(Some(JobOutcome::Failed));
             match outcome {
                 None => format!("job {name} has succeeded ({MISSING_JOB})"),
                 Some(None) => format!("job {name} has succeeded"),
                 Some(Some(JobOutcome::Complete)) => return None,
                 Some(Some(JobOutcome::Failed)) => {
-                    format!("job {name} has succeeded (it has failed: delete it, and apply it again)")
+                    format!(
+                        "job {name} has succeeded (it has failed: retry it, or delete it and apply it again)"
+                    )
                 }
             }
         }

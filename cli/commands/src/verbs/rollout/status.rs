@@ -18,6 +18,9 @@ use std::time::Duration;
 /// After this long without progress, say what a pod waits for.
 const QUIET_MAX: Duration = Duration::from_secs(5);
 
+/// The servers check what a rollout waits for once a second. So a migration that was just applied again may still count as failed.
+const SECOND_LOOK: Duration = Duration::from_secs(2);
+
 /// The arguments of `rollout status`.
 #[derive(Debug, ClapArgs)]
 pub(super) struct Args {
@@ -92,7 +95,12 @@ async fn follow(client: &Client, key: &Key, stays: bool) -> Result<()> {
         };
         match progress(object) {
             Progress::Ended => return Ok(print_line(&format!("{name} rolled out"))?),
-            Progress::Hangs(why) => bail!("{name} hangs: {why}"),
+            Progress::Hangs(why) => {
+                tokio::time::sleep(SECOND_LOOK).await;
+                if matches!(progress(&client.get(key).await?), Progress::Hangs(_)) {
+                    bail!("{name} hangs: {why}");
+                }
+            }
             Progress::GoesOn(what) if what != told => {
                 print_line(&format!("{name}: {what}"))?;
                 told = what;

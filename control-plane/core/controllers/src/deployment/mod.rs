@@ -6,6 +6,7 @@
 //! ReplicaSets and the status of the Deployment.
 
 mod adoption;
+mod awaited;
 mod conditions;
 mod ports;
 mod revision;

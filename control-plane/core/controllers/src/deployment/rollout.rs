@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bosun_core::admission::deletion::{self, Propagation};
 use bosun_core::kinds::controller_reference;
-use bosun_core::kinds::depends_on::{Dependency, dependencies};
 use bosun_core::kinds::deployment::conditions::PROGRESSING;
 use bosun_core::kinds::deployment::revision::{REVISION_ANNOTATION, number};
 use bosun_core::kinds::deployment::{self, spec};
@@ -12,14 +11,12 @@ use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::one_writer;
 use bosun_proto::apps_v1::{Deployment, DeploymentStatus, ReplicaSet};
-use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
 use super::revision::Revision;
-use super::{adoption, conditions, scaling, status, update};
-use crate::dependencies::{Unmet, unmet};
+use super::{adoption, awaited, conditions, scaling, status, update};
 use crate::ownership;
 
 /// The plan that brings a Deployment closer to its spec.
@@ -106,7 +103,7 @@ impl<'a> Rollout<'a> {
             scaling::scale(self);
             return false;
         }
-        let unmet = self.unmet_dependencies();
+        let unmet = awaited::unmet(self);
         if !unmet.is_empty() {
             if scaling::is_due(self) {
                 scaling::scale(self);
@@ -123,25 +120,6 @@ impl<'a> Rollout<'a> {
             self.remove_old();
         }
         true
-    }
-
-    /// Only a new revision waits, so the replacement of a lost pod never does.
-    fn unmet_dependencies(&self) -> Vec<Unmet> {
-        if self.current.is_some() {
-            return Vec::new();
-        }
-        let metadata = self.deployment.metadata();
-        // ReplicaSets have the annotations of their Deployment. People delete a Job once its work is done.
-        let was_met = |wanted: &Dependency<'_>| {
-            let mut earlier = self.old.iter().flat_map(|old| dependencies(old.metadata()));
-            matches!(wanted, Dependency::Job(name) if self.snapshot.find::<Job>(&metadata.namespace, name).is_none())
-                && earlier.any(|named| named.contains(wanted))
-        };
-        let wanted = dependencies(metadata).unwrap_or_default().into_iter();
-        wanted
-            .filter(|wanted| !was_met(wanted))
-            .filter_map(|wanted| unmet(self.snapshot, &metadata.namespace, wanted))
-            .collect()
     }
 
     /// Releases ReplicaSets whose labels no longer match. The first decision about a Deployment also adopts all that do.

@@ -2,6 +2,8 @@
 //!
 //! A finished Job cannot run again: its end is final for everything that waits for it, counts it or was told of it.
 
+use std::sync::Arc;
+
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Kind, Resource};
@@ -163,6 +165,18 @@ pub fn retry_name(job: &str, number: u32) -> String {
     let beginning = first.get(..room.saturating_sub(END_KEPT)).unwrap_or(first);
     let last = first.get(first.len() - END_KEPT..).unwrap_or_default();
     format!("{}{last}{end}", beginning.trim_end_matches(['-', '.']))
+}
+
+/// The last retry of a Job that has failed, or else the Job itself. `find` looks up a Job of its namespace.
+pub fn last_attempt<'a>(first: &'a Arc<Job>, find: impl Fn(&str) -> Option<&'a Arc<Job>>) -> &'a Arc<Job> {
+    if super::lost_work::settled_outcome(first) != Some(super::JobOutcome::Failed) {
+        return first;
+    }
+    let retries = (1..).map_while(|number| find(&retry_name(&first.metadata().name, number)));
+    // An earlier Job of this name may have left its retries behind.
+    let own =
+        retries.filter(|retry| retry.metadata().creation_timestamp >= first.metadata().creation_timestamp);
+    own.last().unwrap_or(first)
 }
 
 /// The number of a retry by its name; 0 for a Job that is none.

@@ -382,6 +382,12 @@ pub(super) fn restart(record: &PodRecord, container: &ContainerRecord, ended: &E
     match decide(container.role, spec, policy, ended.exit_code) {
         // It was stopped because a probe or hook failed. That counts as a failure, whatever its exit code is.
         Restart::No if container.progress.stop_by.is_some() => decide(container.role, spec, policy, 137),
+        // A service that the node's shutdown has stopped has not done its work.
+        Restart::No
+            if container.progress.is_interrupted && policy == "Always" && container.role == Role::App =>
+        {
+            decide(container.role, spec, policy, 137)
+        }
         decision => decision,
     }
 }

@@ -51,6 +51,16 @@ fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
         || (recreates && claims_of(pod).any(|claim| !claim.is_ephemeral))
 }
 
+/// Whether a pod has done its work, and keeps its place. Its containers have asked for a restart only after a failure.
+fn is_done(pod: &Pod) -> bool {
+    pod::status(pod).phase == pod::phase::SUCCEEDED
+        && !pod::is_terminating(pod)
+        && pod::spec(pod)
+            .containers
+            .iter()
+            .all(|container| container.restart_policy.as_deref() == Some("OnFailure"))
+}
+
 struct ReplicaSetDecision<'a, O> {
     snapshot: &'a Snapshot,
     owner: &'a Arc<O>,
@@ -76,6 +86,7 @@ impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
     fn begin(snapshot: &'a Snapshot, owner: &'a Arc<O>, set: &'a ReplicaSet, now: Time) -> Self {
         let mut counts = ReplicaCounts {
             active: Vec::new(),
+            done: Vec::new(),
             created: 0,
             terminating: 0,
             obstacle: None,
@@ -90,6 +101,8 @@ impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
                 evicted.push(pod);
             } else if pod::is_active(pod) {
                 counts.active.push(pod);
+            } else if is_done(pod) {
+                counts.done.push(pod);
             } else if pod::is_finished(pod) {
                 finished.push(pod);
             } else {
@@ -124,6 +137,11 @@ impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
     fn balance(&mut self) {
         let wanted = replica_set::spec(self.set).replicas.unwrap_or(1);
         let wanted = usize::try_from(wanted).unwrap_or(0);
+        while self.counts.done.len() > wanted && self.plan.room() > 0 {
+            let surplus = self.counts.done.remove(wanted);
+            pod_changes::delete(&mut self.plan, surplus, self.now);
+        }
+        let wanted = wanted.saturating_sub(self.counts.done.len());
         // The first decision about a ReplicaSet adopts all matching pods, even if it has enough.
         let is_new = replica_set::status(self.set).observed_generation == 0;
         let own = self.counts.active.len();

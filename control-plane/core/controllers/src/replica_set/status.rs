@@ -16,6 +16,8 @@ use crate::controller::as_field;
 pub(super) struct ReplicaCounts<'a> {
     /// Existing pods that have not finished and are not being deleted.
     pub(super) active: Vec<&'a Arc<Pod>>,
+    /// Pods that have done their work. They count as available.
+    pub(super) done: Vec<&'a Arc<Pod>>,
     /// Pods the plan creates.
     pub(super) created: usize,
     /// Pods that are being deleted and have not finished.
@@ -48,11 +50,12 @@ pub(super) fn of(
     let active = counts.active.iter().copied();
     let labelled = active.clone().filter(|pod| is_fully_labelled(pod)).count();
     let ReadyCounts { ready, available } = availability::count(active, spec.min_ready_seconds, now, plan);
+    let done = counts.done.len();
     ReplicaSetStatus {
-        replicas: as_field(counts.active.len() + counts.created),
-        fully_labeled_replicas: as_field(labelled + counts.created),
-        ready_replicas: as_field(ready),
-        available_replicas: as_field(available),
+        replicas: as_field(counts.active.len() + counts.created + done),
+        fully_labeled_replicas: as_field(labelled + counts.created + done),
+        ready_replicas: as_field(ready + done),
+        available_replicas: as_field(available + done),
         terminating_replicas: Some(as_field(counts.terminating)),
         observed_generation: set.metadata().generation,
         conditions: conditions(set, counts.obstacle.as_deref(), now),

@@ -40,6 +40,23 @@ fn scale(fixture: &mut Fixture, name: &str, replicas: i32) {
     fixture.settle();
 }
 
+fn migrate(fixture: &mut Fixture, name: &str, code: i32) {
+    fixture.apply(&workload(Kind::Job, name, "x", ""));
+    let pod = pods(fixture, Kind::Job, name).remove(0);
+    fixture.run(&pod);
+    fixture.finish(&pod, code);
+}
+
+fn delete_job(fixture: &mut Fixture, name: &str) {
+    fixture.delete(&Key::new(Kind::Job, "default", name), Some("Background"));
+    fixture.settle();
+}
+
+fn sets(fixture: &mut Fixture) -> usize {
+    fixture.advance(2);
+    fixture.snapshot().count(Kind::ReplicaSet)
+}
+
 fn hangs(fixture: &Fixture) -> Option<String> {
     deployment::hangs(&fixture.get::<Deployment>("web")).map(|said| said.message.clone())
 }
@@ -70,23 +87,21 @@ fn a_workload_starts_only_when_its_dependency_has_come_far_enough() {
 #[test]
 fn a_rollout_waits_for_its_migration_but_a_replacement_does_not() {
     let mut fixture = Fixture::with_node();
-    let migrate = |fixture: &mut Fixture, name: &str, code| {
-        fixture.apply(&workload(Kind::Job, name, "x", ""));
-        let pod = pods(fixture, Kind::Job, name).remove(0);
-        fixture.run(&pod);
-        fixture.finish(&pod, code);
-    };
-    let sets = |fixture: &mut Fixture| {
-        fixture.advance(2);
-        fixture.snapshot().count(Kind::ReplicaSet)
-    };
     fixture.apply(&workload(Kind::Deployment, "web", "v1", "job/first"));
     assert_eq!(sets(&mut fixture), 0);
     migrate(&mut fixture, "first", 0);
     assert_eq!(sets(&mut fixture), 1);
     fixture.delete(&Key::new(Kind::Job, "default", "first"), Some("Background"));
     fixture.apply(&workload(Kind::Deployment, "web", "v2", "job/first"));
-    assert_eq!(sets(&mut fixture), 2, "the deleted Job has done its work");
+    assert_eq!(
+        sets(&mut fixture),
+        1,
+        "the deleted Job was that of another release"
+    );
+    let restarted = "metadata: {annotations: {kubectl.kubernetes.io/restartedAt: now}, labels";
+    fixture
+        .apply(&workload(Kind::Deployment, "web", "v1", "job/first").replace("metadata: {labels", restarted));
+    assert_eq!(sets(&mut fixture), 2, "a restart does not wait");
 
     fixture.apply(&workload(Kind::Deployment, "web", "v3", "job/second"));
     assert_eq!((sets(&mut fixture), hangs(&fixture)), (2, None));
@@ -97,10 +112,64 @@ fn a_rollout_waits_for_its_migration_but_a_replacement_does_not() {
     fixture.delete(&Key::new(Kind::Pod, "default", &before[0]), None);
     assert_eq!(pods(&mut fixture, Kind::Deployment, "web").len(), before.len());
 
-    fixture.delete(&Key::new(Kind::Job, "default", "second"), Some("Background"));
-    fixture.settle();
+    delete_job(&mut fixture, "second");
+    assert_eq!(sets(&mut fixture), 2);
     migrate(&mut fixture, "second", 0);
     assert_eq!((sets(&mut fixture), hangs(&fixture)), (3, None));
+}
+
+#[test]
+fn a_successful_retry_releases_the_rollout() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(&workload(Kind::Deployment, "web", "v1", "job/m"));
+    for (name, code, expected) in [("m", 1, 0), ("m-retry-1", 1, 0), ("m-retry-2", 0, 1)] {
+        migrate(&mut fixture, name, code);
+        assert_eq!(sets(&mut fixture), expected, "{name}");
+    }
+    fixture.advance(2);
+    delete_job(&mut fixture, "m");
+    migrate(&mut fixture, "m", 1);
+    fixture.apply(&workload(Kind::Deployment, "web", "v2", "job/m"));
+    assert_eq!(sets(&mut fixture), 1, "those retries were of an earlier Job");
+}
+
+#[test]
+fn a_success_is_remembered_only_for_its_template() {
+    for (image, expected) in [("v1", 1), ("v2", 0)] {
+        let mut fixture = Fixture::with_node();
+        fixture.apply(&workload(Kind::Deployment, "web", "v1", "job/a, job/b"));
+        migrate(&mut fixture, "a", 0);
+        fixture.advance(2);
+        delete_job(&mut fixture, "a");
+        fixture.change_leader();
+        fixture.apply(&workload(Kind::Deployment, "web", image, "job/a, job/b"));
+        migrate(&mut fixture, "b", 0);
+        assert_eq!(sets(&mut fixture), expected, "{image}");
+    }
+}
+
+#[test]
+fn a_service_that_has_done_its_work_is_not_repeated() {
+    for (code, expected) in [(0, 0), (1, 1)] {
+        let mut fixture = Fixture::with_node();
+        fixture.apply(
+            &workload(Kind::Deployment, "web", "x", "")
+                .replace("name: c,", "name: c, restartPolicy: OnFailure,"),
+        );
+        let first = pods(&mut fixture, Kind::Deployment, "web").remove(0);
+        fixture.run(&first);
+        fixture.finish(&first, code);
+        fixture.advance(600);
+        assert_eq!(pods(&mut fixture, Kind::Deployment, "web").len(), expected);
+        let found = fixture.get::<Deployment>("web");
+        assert_eq!(
+            deployment::is_complete(&found, deployment::status(&found)),
+            code == 0
+        );
+        scale(&mut fixture, "web", 0);
+        scale(&mut fixture, "web", 1);
+        assert_eq!(pods(&mut fixture, Kind::Deployment, "web").len(), 1);
+    }
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn a_failed_job_and_the_runs_of_a_cron_job_reach_a_receiver() {
     assert_eq!(body["status"], "firing");
     let message = body["text"].as_str().expect("a text");
     assert!(
-        message.starts_with("Job default/import has failed\n") && message.contains("(exit code 3)"),
+        message.starts_with("Job default/import has failed\n") && message.contains("exit code 3 ("),
         "{message}"
     );
     let table = cluster.ok("get notifications");

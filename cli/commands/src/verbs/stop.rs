@@ -1,4 +1,4 @@
-//! Owns `bosun stop`: asks to stop steps of a pipeline's run. The Job controller ends them.
+//! Owns `bosun stop`: asks to stop a Job, or the steps of a pipeline's run. The Job controller ends them.
 
 use super::pipeline_runs::{self, PipelineRun};
 use crate::command_context::CommandContext;
@@ -12,7 +12,7 @@ use bosun_client::{Client, PatchKind};
 use bosun_core::kinds::job::{self, step};
 use bosun_core::pipelines::RunState;
 use bosun_proto::batch_v1::Job;
-use bosun_proto::{Key, Kind, Resource as _};
+use bosun_proto::{Key, Kind};
 use clap::Args as ClapArgs;
 use serde_json::json;
 
@@ -22,12 +22,12 @@ const OTHER_WAYS: &str =
 /// The arguments of `stop`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "The stopped steps count as failed. Steps with =failed or =finished still run, once the pods before them have ended. \
+    after_help = "Stopped Jobs count as failed. Steps with =failed or =finished still run, once the pods before them have ended. \
                   So do the steps after them. `bosun retry` continues the run.\n\nExamples:\n  bosun stop pipeline/extract\n  bosun stop job/cleanup-29453820      \
                   # one step, also a cleanup"
 )]
 pub struct Args {
-    /// pipeline/NAME for its active run, or job/NAME for one step
+    /// pipeline/NAME for its active run, or job/NAME for one Job or step
     #[arg(required = true, value_name = "WHAT")]
     words: Vec<String>,
     /// The run to stop, if several are active
@@ -46,7 +46,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
             name,
             args.run.as_deref(),
         )?,
-        None => vec![named_step(&client, namespace, &args).await?],
+        None => vec![named_job(&client, namespace, &args).await?],
     };
     let key = |name: &str| Key::new(Kind::Job, namespace, name);
     crate::minimum_version::require(&client).await?;
@@ -94,7 +94,7 @@ fn jobs_to_stop(mut runs: Vec<PipelineRun>, name: &str, wanted: Option<&str>) ->
     Ok(jobs)
 }
 
-async fn named_step(client: &Client, namespace: &str, args: &Args) -> Result<String> {
+async fn named_job(client: &Client, namespace: &str, args: &Args) -> Result<String> {
     let targets = target::parse(&args.words)?;
     let ([Target::Named(Kind::Job, name)], None) = (targets.as_slice(), &args.run) else {
         let message = format!("name pipeline/NAME, or job/NAME without --run; {OTHER_WAYS}");
@@ -102,9 +102,6 @@ async fn named_step(client: &Client, namespace: &str, args: &Args) -> Result<Str
     };
     let found = client.get_as::<Job>(namespace, name).await?;
     let shown = reference(Kind::Job, name);
-    if step::run_of(found.metadata()).is_none() {
-        bail!("{shown} is no step of a pipeline; {OTHER_WAYS}");
-    }
     if job::outcome_of(&found).is_some() {
         bail!("{shown} has ended already");
     }

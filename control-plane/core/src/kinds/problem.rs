@@ -188,16 +188,12 @@ pub(crate) fn as_it_failed<'a>(job: &Job, pod: &'a Pod) -> Cow<'a, Pod> {
     Cow::Owned(earlier)
 }
 
-/// What has made a Job fail whose decisive pod is this one. The message has the condition `failed`, and before it any cause that
-/// says more than an exit code. `None` if the Job has not failed of its pods, but for example of a deadline.
+/// What has made a Job fail whose decisive pod is this one. The message has the cause, and then the condition `failed`.
+/// `None` if the Job has not failed of its pods, but for example of a deadline.
 pub fn cause_of_failure(failed: &JobCondition, pod: &Pod) -> Option<FailureCause> {
     let cause = pod::failure_cause(pod).filter(|_| OF_PODS.contains(&failed.reason.as_str()))?;
     let verdict = format!("{}: {}", failed.reason, failed.message);
-    let message = if cause.reason == pod::ERROR {
-        format!("{verdict} ({})", cause.message)
-    } else {
-        format!("{} ({verdict})", cause.message)
-    };
+    let message = format!("{} ({verdict})", cause.message);
     Some(FailureCause { message, ..cause })
 }
 

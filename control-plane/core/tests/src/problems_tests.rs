@@ -145,7 +145,7 @@ fn a_failed_run_needs_attention_until_a_later_one_succeeds_and_a_lone_job_for_a_
     end_pods(&mut fixture, 3);
     assert_eq!(attention(&fixture), "CronJob Failed");
     let problem = report(&fixture).items.remove(0).problem;
-    assert!(problem.message.ends_with("(exit code 3)"), "{problem:?}");
+    assert!(problem.message.starts_with("exit code 3 ("), "{problem:?}");
     assert_eq!(problem.output.unwrap().pod, fixture.pod_names()[0]);
     fixture.delete(&Key::new(Kind::Job, "default", &problem.job), Some("Background"));
     fixture.advance(60);

@@ -181,10 +181,7 @@ pub(super) fn deadline(context: &JobContext<'_>) -> Option<Time> {
 /// The failure of the Job once a person has stopped it, or the deadline of its run has passed.
 pub(super) fn interruption(context: &JobContext<'_>) -> Option<JobResult> {
     if context.job.metadata().annotations.contains_key(STOP_ANNOTATION) {
-        return Some(JobResult::failure(
-            step::STOPPED,
-            "the step was stopped on request",
-        ));
+        return Some(JobResult::failure(step::STOPPED, "it was stopped on request"));
     }
     deadline(context).filter(|deadline| *deadline <= context.now)?;
     let message = format!("the run has taken longer than {RUN_DEADLINE_ANNOTATION} allows");

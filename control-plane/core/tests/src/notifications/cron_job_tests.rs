@@ -153,7 +153,7 @@ fn a_watchdog_hears_of_each_run() {
         ("https://hc-ping.com/check/start?", ""),
         (
             "https://hc-ping.com/check/fail?",
-            "BackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0 (exit code 1)",
+            "exit code 1 (BackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0)",
         ),
     ];
     assert_eq!(
@@ -172,8 +172,8 @@ fn a_pipeline_has_one_problem_until_a_whole_run_is_complete() {
     add_chain(&mut fixture, "", "concurrencyPolicy: Replace");
     fixture.advance(3_600);
     end_steps(&mut fixture, "a", 1, 1);
-    let expected = "Pipeline default/a has failed\nThe run of 2026-01-01T01:00:00Z has failed at the step a. BackoffLimitExceeded: 1 pod \
-                    has failed, spec.backoffLimit allows 0 (exit code 1). See: bosun logs job/a-29453820 -n default";
+    let expected = "Pipeline default/a has failed\nThe run of 2026-01-01T01:00:00Z has failed at the step a. exit code 1 (BackoffLimitExceeded: 1 pod \
+                    has failed, spec.backoffLimit allows 0). See: bosun logs job/a-29453820 -n default";
     assert_eq!(messages(&mut fixture, 1), [expected]);
     retry(&mut fixture, "a", 1).unwrap();
     end_steps(&mut fixture, "a b", 1, 0);

@@ -164,7 +164,7 @@ fn a_burst_of_failures_gives_one_message() {
     assert_eq!(lines[0], "3 problems");
     assert_eq!(
         lines[1],
-        "- Job default/a has failed. BackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0 (exit code 1). See: bosun logs job/a -n default"
+        "- Job default/a has failed. exit code 1 (BackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0). See: bosun logs job/a -n default"
     );
     assert_eq!(lines.len(), 4);
 }

@@ -26,7 +26,7 @@ fn each_receiver_gets_the_body_that_it_takes() {
     start(&mut fixture, "a");
     end(&mut fixture, "a", 1);
     fixture.advance(5);
-    let text = "Job default/a has failed\nBackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0 (exit code 1). See: bosun logs job/a -n default";
+    let text = "Job default/a has failed\nexit code 1 (BackoffLimitExceeded: 1 pod has failed, spec.backoffLimit allows 0). See: bosun logs job/a -n default";
     let mut body = |url: &str| {
         let request = request_to(&mut fixture, url);
         assert_eq!(

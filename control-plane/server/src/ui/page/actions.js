@@ -30,6 +30,7 @@ export function buttonsFor(kind, object, context = {}) {
   const found = {
     cronjob: () =>
       [runButton(object),
+       context.running?.map((job) => stopButton(job, context.running.length > 1 ? `Stop ${job.metadata.name}…` : 'Stop run…')),
        spec.suspend ? button(mayPatch, 'Resume', change('resume', 'runs again by its schedule', {suspend: false})) :
                       button(mayPatch, 'Suspend', change('suspend', 'is suspended. A run that has started goes on', {
                                suspend: true
@@ -37,6 +38,7 @@ export function buttonsFor(kind, object, context = {}) {
   ],
     job: () =>
       [retryButton(object, context.jobs ?? []),
+       stopButton(object),
        jobTimes(object).end === undefined &&
          (spec.suspend ?
             button(mayPatch, 'Resume', change('resume', 'goes on', {suspend: false})) :
@@ -72,6 +74,16 @@ export function buttonsFor(kind, object, context = {}) {
     found,
     button(may('delete', kind, namespace), 'Delete…', () => askToDelete(kind, object), {class: 'danger'})
   );
+}
+
+/** For a Job that has not ended. `bosun stop` does the same. */
+function stopButton(job, text = 'Stop…') {
+  const {metadata} = job;
+  const stop = () => patch(apiPath('job', metadata), {metadata: {annotations: {'bosun.dev/stop': 'true'}}});
+  const consequence = 'Its pods are ended, and it counts as failed. It stays, with its output.';
+  return jobTimes(job).end === undefined &&
+    button(may('patch', 'job', metadata.namespace), text, () =>
+      ask(`Stop ${metadata.name}?`, consequence, 'Stop', () => attempt(`${metadata.name} is being stopped`, stop, 'stop')));
 }
 
 const scaleButton = (kind, object) =>
@@ -211,7 +223,7 @@ function askForSize(kind, {metadata, spec}) {
 
 /** Asks before something is done. Escape closes the dialog, and the browser gives the focus back. */
 export function ask(title, text, yes, act) {
-  const isDestructive = ['Delete', 'Drain', 'Declare off'].includes(yes);
+  const isDestructive = ['Delete', 'Stop', 'Drain', 'Declare off'].includes(yes);
   const dialog = document.body.appendChild(document.createElement('dialog'));
   const submit = (event) => {
     event.preventDefault();

@@ -81,7 +81,7 @@ const RESULTS = {
   good: 'succeeded last time',
   bad: 'failed',
   busy: 'running',
-  warn: 'cannot start',
+  warn: 'held up',
   suspended: 'suspended',
   none: 'not run yet',
   unknown: 'without a result',

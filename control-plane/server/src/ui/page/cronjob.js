@@ -71,7 +71,7 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
   const output = outputOfProblem(problemOf(cronJob));
   const records = recordsOf(namespace, name);
   return [
-    h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('cronjob', cronJob)),
+    h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('cronjob', cronJob, {running: found.running})),
     h('p',
       {class: 'state'},
       pipeline && 'This step:',

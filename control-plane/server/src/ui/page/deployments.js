@@ -9,8 +9,10 @@ import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, NAMESPACE_COLUMN, rowsOf, section, sign, table, whenAgo} from './parts.js';
-import {podsTable} from './pods.js';
+import {outputOf, podsTable} from './pods.js';
+import {usageFacts} from './resources.js';
 import {deploymentRevisions} from './revisions.js';
+import {addressFacts} from './services.js';
 import {deploymentState, podsOfDeployment} from './state.js';
 
 const images = ({spec}) => spec.template.spec.containers.map(({image}) => image).join(', ');
@@ -45,14 +47,19 @@ export const deploymentPage = (namespace, name) => one('deployment', {namespace,
   const pods = live(apiPath('pod', {namespace}));
   const own = podsOfDeployment(deployment, replicaSets.items, pods.items);
   const state = deploymentState(deployment);
+  const newest = own.toSorted((a, b) => a.metadata.creationTimestamp.localeCompare(b.metadata.creationTimestamp)).at(-1);
+  const ofWhich = own.length > 1 ? ', newest pod' : '';
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('deployment', deployment)),
     h('p', {class: 'state'}, sign(state), state.detail && ` ${state.detail}`),
     facts([
       ['Namespace', namespace],
       ['Created', whenAgo(Date.parse(deployment.metadata.creationTimestamp))],
+      ...addressFacts(namespace, deployment.spec.template.metadata.labels),
+      ...(newest ? usageFacts(newest) : []).map(([title, view]) => [title + ofWhich, view]),
     ]),
     section('Pods', null, podsTable(own, {})),
+    newest && outputOf(newest, `Output of ${newest.metadata.name}`),
     containersOf(deployment.spec.template),
     section(
       'Revisions',

@@ -12,6 +12,22 @@ import {nodeLink} from './rights.js';
 const KIND = 'service';
 const SERVICE_LABEL = 'kubernetes.io/service-name';
 
+const outside = ({status}) => status?.loadBalancer?.ingress?.map(({ip, hostname}) => ip ?? hostname).join(', ');
+
+/** Where clients reach the pods with these labels, as entries for `facts`. */
+export function addressFacts(namespace, labels) {
+  const selects = ({spec}) => spec.selector && Object.entries(spec.selector).every(([name, value]) => labels[name] === value);
+  const services = live(apiPath(KIND, {namespace})).items.filter(selects);
+  const names = services.map(({metadata}) => metadata.name);
+  const rules = live(collection('networking.k8s.io', namespace, 'ingresses')).items.flatMap(({spec}) => spec.rules ?? []);
+  const leadsHere = ({host, http}) => host && http?.paths.some(({backend}) => names.includes(backend.service?.name));
+  const published = services.filter(outside).map((service) => `${outside(service)}, port ${service.spec.ports.map(({port}) => port).join(', ')}`);
+  return [
+    ['From outside', [...rules.filter(leadsHere).map(({host}) => host), ...published].join('; ') || undefined],
+    ['Services', services.length ? services.map(({metadata}) => [linkTo(KIND, metadata), ' ']) : undefined],
+  ];
+}
+
 export function servicesPage() {
   const namespace = selectedNamespace();
   const place = namespace ? [] : [NAMESPACE_COLUMN];
@@ -21,7 +37,7 @@ export function servicesPage() {
     ...place,
     {title: 'State', cell: (service) => sign(serviceState(service, backendsOf(service)))},
     {title: 'Type', cell: ({spec}) => spec.type},
-    {title: 'Address', cell: ({spec}) => spec.clusterIP ?? spec.externalName},
+    {title: 'Address', cell: (service) => outside(service) || (service.spec.clusterIP ?? service.spec.externalName)},
     {title: 'Ports', class: 'text', cell: ({spec}) => portsText(spec.ports)},
   ];
   const others = (title, plural, more) => {
@@ -38,7 +54,7 @@ export function servicesPage() {
 }
 
 export const servicePage = (namespace, name) => one(KIND, {namespace, name}, (service) => {
-  const {metadata, spec, status} = service;
+  const {metadata, spec} = service;
   const backends = backendsIn(namespace, `${SERVICE_LABEL}=${name}`)(service);
   const state = serviceState(service, backends);
   const rows = backends?.length ? table(BACKEND_COLUMNS, backends, ({key}) => key) : note('None is listed.');
@@ -51,7 +67,7 @@ export const servicePage = (namespace, name) => one(KIND, {namespace, name}, (se
       ['Type', spec.type],
       ['DNS name', `${name}.${namespace}.svc.cluster.local`],
       ['Address', spec.clusterIP ?? spec.externalName],
-      ['From outside', status?.loadBalancer?.ingress?.map(({ip, hostname}) => ip ?? hostname).join(', ')],
+      ['From outside', outside(service)],
       ['Ports', portsText(spec.ports)],
       ['Selector', selectorText({matchLabels: spec.selector})],
     ]),

@@ -129,6 +129,9 @@ function runOf(name, all) {
 /** @param {CronJob} cronJob The runs that were asked for and have not started. */
 export const triggersOf = ({metadata}) => metadata.annotations?.[TRIGGER]?.split(' ').filter(Boolean) ?? [];
 
+/** These set up a process, and are no parameters of its work. */
+const OF_SYSTEM = ['PATH', 'TZ', 'LANG', 'LC_ALL', 'HOME', 'SHELL', 'USER', 'LOGNAME', 'BOSUN_BACKGROUND_SECONDS'];
+
 /**
  * The variables that a run of these CronJobs may set, with their values in the templates.
  * @param {CronJob[]} cronJobs
@@ -137,7 +140,7 @@ export const triggersOf = ({metadata}) => metadata.annotations?.[TRIGGER]?.split
 export function variablesOf(cronJobs) {
   const pods = cronJobs.map(({spec}) => spec.jobTemplate.spec.template.spec);
   const all = pods.flatMap((pod) => [...(pod.initContainers ?? []), ...pod.containers]).flatMap(({env}) => env ?? []);
-  const settable = all.filter(({name}) => !all.some((other) => other.name === name && other.valueFrom));
+  const settable = all.filter(({name}) => !OF_SYSTEM.includes(name) && !all.some((other) => other.name === name && other.valueFrom));
   return new Map(settable.map(({name, value}) => [name, value ?? '']));
 }
 

@@ -101,6 +101,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Cp(args) => verbs::cp::run(context, args).await,
         Verb::Volume(args) => verbs::volume::run(context, args).await,
         Verb::Image(args) => verbs::image::run(context, args).await,
+        Verb::Deploy(args) => verbs::deploy::run(context, args).await,
         Verb::Import(args) => verbs::import::run(context, &args).await,
         Verb::Attach(args) => verbs::attach::run(context, args).await,
         Verb::PortForward(args) => verbs::port_forward::run(context, args).await,

@@ -39,5 +39,11 @@ services:
       migrate: {condition: service_completed_successfully}
     restart: always
 
+  worker-psql:
+    extends: worker
+    command: psql -c "insert into orders values ('the daily bread')"
+    deploy: {replicas: 0}
+    x-bosun: {schedule: "0 6 * * *"}
+
 volumes:
   db_data:

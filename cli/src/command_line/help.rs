@@ -21,8 +21,8 @@ const TASKS: &[(&str, &[&str])] = &[
     (
         "Deploy and change",
         &[
-            "run", "apply", "diff", "create", "import", "image", "edit", "patch", "scale", "rollout",
-            "label", "annotate", "delete",
+            "deploy", "run", "apply", "diff", "create", "import", "image", "edit", "patch", "scale",
+            "rollout", "label", "annotate", "delete",
         ],
     ),
     ("Work in pods", &["exec", "cp", "attach", "port-forward"]),

@@ -143,11 +143,6 @@ const OPTIONS: &[(&str, &str, &str)] = &[
         "use --since with a span, such as --since=2h",
     ),
     (
-        "run",
-        "-t",
-        "`bosun run -i` passes input on, but has no terminal; `kubectl run` works with Bosun: see `bosun kubeconfig`",
-    ),
-    (
         "",
         "--as",
         "`kubectl --as` works with Bosun: see `bosun kubeconfig`",
@@ -255,7 +250,6 @@ mod tests {
                 "kubectl create configmap",
             ),
             ("bosun create token x", "kubectl create token"),
-            ("bosun run -it --image=x shell", "kubectl run"),
             ("bosun apply -f x --validate=false", "leave it out"),
             ("bosun logs x --since-time=now", "--since=2h"),
             ("bosun get pods --kubeconfig x", "--context"),

@@ -53,6 +53,8 @@ pub(crate) enum Verb {
     Up(daemons::up::Args),
     /// Find out whether manifests survive failures
     Chaos(daemons::chaos::Args),
+    /// Take a Compose project to the cluster
+    Deploy(verbs::deploy::Args),
     /// Create or change objects so that they match manifests
     Apply(verbs::apply::Args),
     /// Create objects from manifests, or a Job or CronJob
@@ -107,7 +109,7 @@ pub(crate) enum Verb {
     Rollout(verbs::rollout::Args),
     /// Run a CronJob or a pipeline now, or for past due times
     Trigger(verbs::trigger::Args),
-    /// Stop the run of a pipeline, and let its cleanup run
+    /// Stop a Job, or the run of a pipeline
     Stop(verbs::stop::Args),
     /// Run the failed part of a Job or a pipeline again
     Retry(verbs::retry::Args),
@@ -188,6 +190,7 @@ impl Verb {
     pub(crate) fn cluster_use(&self) -> ClusterUse {
         match self {
             Self::Apply(_)
+            | Self::Deploy(_)
             | Self::Create(_)
             | Self::Delete(_)
             | Self::Diff(_)

@@ -23,7 +23,9 @@ fn fields(manifests: &str, pointer: &str) -> Vec<Value> {
     let documents = bosun_yaml::documents(manifests).expect("YAML");
     documents
         .iter()
-        .map(|document| document.to_json().pointer(pointer).cloned().unwrap_or_default())
+        .map(|document| document.to_json())
+        .filter(|object| object["kind"] == "CronJob")
+        .map(|object| object.pointer(pointer).cloned().unwrap_or_default())
         .collect()
 }
 
@@ -149,7 +151,6 @@ fn schedules_and_zones_are_translated() {
         fields(&manifests, "/spec/timeZone")[1..],
         ["Asia/Tokyo", "Europe/Berlin", "Asia/Tokyo"]
     );
-    assert_eq!(fields(&manifests, "/metadata/name")[..2], ["tab-a", "tab-a-2"]);
     assert_eq!(
         fields(&manifests, "/metadata/annotations/bosun.dev~1schedule-rules")[0],
         "cron"
@@ -249,9 +250,13 @@ fn a_crontab_of_alpine_is_named_after_its_user() {
         .succeeded();
     let user = "/spec/jobTemplate/spec/template/spec/securityContext/runAsUser";
     assert_eq!(fields(&manifests, user), [65_534; 3]);
-    assert_eq!(
-        fields(&manifests, "/metadata/name"),
-        ["nobody-a", "nobody-a-2", "nobody-a-3"]
+    let names: std::collections::BTreeSet<String> = fields(&manifests, "/metadata/name")
+        .iter()
+        .map(Value::to_string)
+        .collect();
+    assert!(
+        names.len() == 3 && names.iter().all(|name| name.starts_with("\"nobody-a-")),
+        "{names:?}"
     );
 }
 
@@ -263,4 +268,79 @@ fn long_names_stay_apart() {
     };
     assert_ne!(name("a"), name("b"));
     assert!(name("a").as_str().unwrap().len() <= 52);
+}
+
+#[test]
+fn a_job_keeps_its_name_through_each_edit_and_never_runs_under_two() {
+    let cluster = Cluster::of_server_alone();
+    let import = |crontab: &str| {
+        let manifests = cluster
+            .pipe("import crontab - --name a --time-zone UTC --any-node", crontab)
+            .succeeded();
+        cluster.apply(&manifests);
+        fields(&manifests, "/metadata/name")
+    };
+    let purge = import("@yearly echo purge").remove(0);
+    cluster.ok("suspend cronjob/a-echo");
+    let names = import("@yearly echo mail\n@yearly echo purge\n@monthly echo report");
+    assert_eq!(names[1], purge);
+    let edited = import("@monthly echo report twice\n@daily echo mail\n@yearly echo purge");
+    assert_eq!(edited, [2, 0, 1].map(|line| names[line].clone()));
+    import("@daily echo mail\n@yearly echo purge\n@weekly echo report thrice");
+    let active = cluster.ok("get cronjobs -o jsonpath={.items[?(@.spec.suspend==false)].spec.schedule}");
+    let mut active: Vec<&str> = active.split_whitespace().collect();
+    active.sort_unstable();
+    assert_eq!(active, ["@daily", "@weekly"]);
+}
+
+#[test]
+fn values_go_into_a_secret_and_an_image_keeps_its_path() {
+    let crontab = "PATH=/opt\nA=MARKER\n@daily a -pMARKER\n@daily b --token=MARKER2";
+    let manifests = import("--image x", crontab).succeeded();
+    let cron_jobs = Value::from(fields(&manifests, "")).to_string();
+    assert!(
+        manifests.contains("MARKER2") && !cron_jobs.contains("MARKER") && !manifests.contains("/opt"),
+        "{manifests}"
+    );
+}
+
+#[test]
+fn lines_that_call_docker_go_to_the_deployed_service() {
+    let command = "/spec/jobTemplate/spec/template/spec/containers/0/command/2";
+    for line in [
+        "docker compose -f a.yml exec -T db",
+        "/usr/bin/docker-compose exec db",
+        "docker exec -i shop-db-1",
+    ] {
+        let manifests = import(
+            "-n shop",
+            format!("@daily cd /srv && {line} pg_dump 'a b' | gzip >x"),
+        )
+        .succeeded();
+        let found = fields(&manifests, command).remove(0);
+        let found = found.as_str().unwrap();
+        assert!(
+            found.starts_with("cd /srv && /")
+                && found.ends_with(" exec -i -n shop deployment/db -- pg_dump 'a b' | gzip >x"),
+            "{found}"
+        );
+        assert_eq!(fields(&manifests, "/metadata/name"), ["tab-pg-dump"]);
+    }
+    import("", "@daily docker compose exec db a").refused(&["add -n", "extends: db"]);
+    import("-n shop", "@daily docker compose exec -u me db a").refused(&["nothing like -u", "user: me"]);
+    import(
+        "",
+        "@daily docker compose run --rm -e A=b web mail 'x > y' >>log 2>&1",
+    )
+    .refused(&[
+        "web-mail:",
+        "extends: web",
+        "mail 'x > y'",
+        "A: b",
+        "without: >>log",
+    ]);
+    assert_eq!(
+        fields(&import("", "@daily docker run --rm a b").succeeded(), command),
+        ["docker run --rm a b"]
+    );
 }

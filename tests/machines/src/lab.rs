@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::machine::{Kind, Machine};
 
 /// Writes /run/image.tar, the image `busybox:lab`.
-const MAKE_IMAGE: &str = r#"
+pub const MAKE_IMAGE: &str = r#"
 mkdir -p /run/image/layer/bin && cd /run/image
 cp "$(command -v busybox)" layer/bin && chroot layer /bin/busybox --install -s /bin
 tar -C layer -cf layer.tar .

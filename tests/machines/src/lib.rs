@@ -21,7 +21,7 @@ mod systemd;
 
 pub use self::host::checkout;
 pub use self::images::serve_images;
-pub use self::lab::{Lab, web_deployment, web_server};
+pub use self::lab::{Lab, MAKE_IMAGE, web_deployment, web_server};
 pub use self::load::{get, under_load};
 pub use self::machine::{Kind, Machine};
 pub use self::script::{Script, eventually, patiently};

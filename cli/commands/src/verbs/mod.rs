@@ -12,6 +12,7 @@ pub mod create;
 mod data_loss;
 pub mod declare_off;
 pub mod delete;
+pub mod deploy;
 pub mod describe;
 pub mod diff;
 pub mod drain;

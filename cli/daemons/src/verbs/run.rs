@@ -109,8 +109,8 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
         context
             .terminal
             .note("no cluster was found; using a temporary one on this machine");
-    } else if args.command.chooses_nodes() {
-        let message = "--runtime starts a temporary cluster, which lacks the nodes for --node and --each-node; remove --runtime";
+    } else if args.command.needs_cluster() {
+        let message = "--runtime starts a temporary cluster, which lacks what --from, --node and --each-node need; remove --runtime";
         return Err(UsageError::new(message).into());
     }
     // A new cluster has no other namespace than the default.
@@ -132,8 +132,8 @@ fn refuse_fallback(context: &CommandContext, command: &CommandArgs) -> Result<()
         );
     }
     anyhow::ensure!(
-        !command.chooses_nodes(),
-        "the command was not run: --node and --each-node need a cluster, and none was found. Start `bosun up`, use `bosun login`, or add \
+        !command.needs_cluster(),
+        "the command was not run: --from, --node and --each-node need a cluster, and none was found. Start `bosun up`, use `bosun login`, or add \
          --server"
     );
     Ok(())

@@ -1,5 +1,7 @@
 //! `bosun import compose` with the real Compose. The expected answers are those of the same files under `docker compose up`.
 
+mod month;
+
 use bosun_machines::{Lab, serve_images};
 
 use crate::needs;
@@ -23,8 +25,6 @@ fn an_imported_application_gives_the_same_answers_and_survives_a_node() {
     hub.refuses("bosun apply -f /run/shop/compose.yaml", "bosun import compose");
     // The data goes to node-0, and then the services without data go to node-1.
     hub.run("bosun cordon node-1; bosun apply -f /run/shop/app.yaml");
-    hub.until_it_says("bosun describe deployment proxy", "pvc files is filled");
-    hub.run("grep '^  bosun ' /run/shop/notes | sh -e");
     hub.run("bosun rollout status deployment/proxy; bosun rollout status deployment/worker");
     hub.run(
         "bosun uncordon node-1; bosun cordon node-0; bosun delete pods -l 'app in (worker, greeting-app)'",

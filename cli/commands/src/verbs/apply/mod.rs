@@ -4,6 +4,7 @@
 mod prune;
 mod told_warnings;
 
+pub(super) use prune::was_applied;
 pub(crate) use told_warnings::ToldWarnings;
 
 use crate::command_context::CommandContext;
@@ -20,7 +21,7 @@ use serde_json::Value;
 use std::borrow::Cow;
 
 /// Whose the applied fields are. The server knows the name: it lets this manager take over from client-side apply.
-const MANAGER: &str = "bosun";
+pub(super) const MANAGER: &str = "bosun";
 /// Where client-side apply keeps the manifest that an object was last applied from.
 pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 

@@ -86,15 +86,17 @@ pub(super) async fn prune(
 /// Whether an object was applied from a file that does not have it any more.
 fn is_left_over(object: &Object, kept: &BTreeSet<Key>) -> bool {
     let metadata = object.metadata();
-    let entries = &metadata.managed_fields;
-    let was_applied = entries
-        .iter()
-        .any(|entry| entry.manager == MANAGER && entry.operation == "Apply")
-        || metadata.annotations.contains_key(LAST_APPLIED);
-    was_applied
+    was_applied(metadata)
         && metadata.deletion_timestamp.is_none()
         && controller_of(metadata).is_none()
         && !kept.contains(&object.key())
+}
+
+/// Whether an object was applied from a manifest.
+pub(in crate::verbs) fn was_applied(metadata: &ObjectMeta) -> bool {
+    let mut entries = metadata.managed_fields.iter();
+    entries.any(|entry| entry.manager == MANAGER && entry.operation == "Apply")
+        || metadata.annotations.contains_key(LAST_APPLIED)
 }
 
 fn options(metadata: &ObjectMeta) -> DeleteOptions {

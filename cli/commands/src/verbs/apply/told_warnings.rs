@@ -17,6 +17,9 @@ impl ToldWarnings {
 /// `image is ignored` of `spec.template.spec.containers.image is ignored`; `None` for a warning that is not about the spec.
 fn about_field(warning: &str) -> Option<&str> {
     let path = warning.split([' ', ':']).next()?;
+    if path == "spec" {
+        return Some(warning);
+    }
     let field = path.strip_prefix("spec.")?;
     let parents = field.rfind('.').map_or(0, |dot| dot + 1);
     Some(&warning["spec.".len() + parents..])

@@ -8,7 +8,6 @@
 )]
 
 use super::merge::merge;
-use super::pack::pack;
 use anyhow::{Result, ensure};
 use bytes::{Buf as _, Bytes};
 use std::fs;
@@ -44,12 +43,9 @@ pub(super) fn target(destination: &str, name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Sends the archive of a file or folder. Returns the paths that it leaves out.
-pub(super) fn send(source: &Path, chunks: mpsc::Sender<Bytes>) -> Result<Vec<PathBuf>> {
-    pack(
-        source,
-        BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkWriter(chunks)),
-    )
+/// Sends what is written to it in chunks.
+pub(super) fn writer(chunks: mpsc::Sender<Bytes>) -> Box<dyn Write> {
+    Box::new(BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkWriter(chunks)))
 }
 
 /// Unpacks an archive into a new folder. Succeeds only after the last chunk. Returns the named pipes and devices, which it leaves out.

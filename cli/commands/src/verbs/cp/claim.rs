@@ -82,13 +82,28 @@ pub(super) async fn copy(
         .await;
     }
     let pod = temporary_pod(client, args, &claim, transfer.direction).await;
-    let key = match create(client, context.namespace(), pod).await {
-        Ok(key) => key,
-        Err(error) => return fall_back(error).await,
-    };
-    let copied = match started(context, client, &key, stop).await {
-        Ok(pod) => copy_in((start_of(&pod), MOUNT_PATH.to_owned())).await,
+    match with_pod(context, client, pod, stop, async |pod| {
+        copy_in((start_of(pod), MOUNT_PATH.to_owned())).await
+    })
+    .await
+    {
+        Ok(copied) => copied,
         Err(error) => fall_back(error).await,
+    }
+}
+
+/// Starts a pod, does the work, and deletes the pod. The outer error means that the pod has not started.
+pub(in crate::verbs) async fn with_pod(
+    context: &CommandContext,
+    client: &Client,
+    pod: Value,
+    stop: &Stop,
+    work: impl AsyncFnOnce(&Pod) -> Result<()>,
+) -> Result<Result<()>> {
+    let key = create(client, context.namespace(), pod).await?;
+    let done = match started(context, client, &key, stop).await {
+        Ok(pod) => Ok(work(&pod).await),
+        Err(error) => Err(error),
     };
     if !matches!(
         tokio::time::timeout(DELETION_TIMEOUT, delete(client, &key)).await,
@@ -99,7 +114,18 @@ pub(super) async fn copy(
             key.name
         ));
     }
-    copied
+    done
+}
+
+/// A pod without volumes, which ends by itself once nothing is copied.
+pub(in crate::verbs) fn waiting_pod(image: &str, namespace: &str) -> Value {
+    let spec = json!({
+        "restartPolicy": "Never",
+        "terminationGracePeriodSeconds": 1,
+        "automountServiceAccountToken": false,
+        "containers": [{"name": "main", "image": image, "command": ["sh", "-c", WHILE_COPYING]}],
+    });
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "bosun-cp-", "namespace": namespace}, "spec": spec})
 }
 
 /// The only node of the claim's volume, if it is cordoned and the user may see that.
@@ -156,30 +182,23 @@ async fn temporary_pod(
     direction: Direction,
 ) -> Value {
     let metadata = claim.metadata();
-    let mut container = json!({
-        "name": "main",
-        "image": args.image,
-        "command": ["sh", "-c", WHILE_COPYING],
-        "volumeMounts": [{"name": "claim", "mountPath": MOUNT_PATH, "readOnly": direction == Direction::Download}],
-    });
+    let mut pod = waiting_pod(&args.image, &metadata.namespace);
+    let container = &mut pod["spec"]["containers"][0];
+    container["volumeMounts"] =
+        json!([{"name": "claim", "mountPath": MOUNT_PATH, "readOnly": direction == Direction::Download}]);
     if let Ok(namespace) = client.get_as::<Namespace>("", &metadata.namespace).await {
-        restricted_container::adapt(&namespace, &mut container);
+        restricted_container::adapt(&namespace, container);
     }
     if let Some(user) = args.user {
         container["securityContext"]["runAsUser"] = json!(user);
     }
-    let mut spec = json!({
-        "restartPolicy": "Never",
-        "terminationGracePeriodSeconds": 1,
-        "automountServiceAccountToken": false,
-        "containers": [container],
-        "volumes": [{"name": "claim", "persistentVolumeClaim": {"claimName": metadata.name}}],
-    });
+    pod["spec"]["volumes"] =
+        json!([{"name": "claim", "persistentVolumeClaim": {"claimName": metadata.name}}]);
     if persistent_volume_claim::is_bound(claim) {
         // The data may be on a node that a taint reserves.
-        spec["tolerations"] = json!([{"operator": "Exists", "effect": "NoSchedule"}]);
+        pod["spec"]["tolerations"] = json!([{"operator": "Exists", "effect": "NoSchedule"}]);
     }
-    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "bosun-cp-", "namespace": metadata.namespace}, "spec": spec})
+    pod
 }
 
 /// Creates the pod. It first asks for no resources, so that it fits a full node. A quota may refuse that, or the defaults of a LimitRange.

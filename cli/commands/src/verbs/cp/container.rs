@@ -1,7 +1,7 @@
 //! Copies to and from a running container, with its own programs. Names follow the rules of `cp -r`.
 
-use super::archive;
 use super::{Direction, Transfer};
+use super::{archive, pack};
 use crate::command_context::CommandContext;
 use crate::signals::Stop;
 use anyhow::{Context as _, Result, bail, ensure};
@@ -10,6 +10,7 @@ use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DataEnd, DialogueStart};
 use bytes::Bytes;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use tokio::sync::mpsc;
 
@@ -22,12 +23,12 @@ const ERROR_BYTES_MAX: usize = 4_096;
 const RECEIVE: &str = include_str!("receive.sh");
 
 /// A running container.
-pub(super) struct Container<'a> {
-    pub(super) context: &'a CommandContext,
-    pub(super) client: &'a Client,
-    pub(super) stop: &'a Stop,
+pub(in crate::verbs) struct Container<'a> {
+    pub(in crate::verbs) context: &'a CommandContext,
+    pub(in crate::verbs) client: &'a Client,
+    pub(in crate::verbs) stop: &'a Stop,
     /// Names the pod and the container.
-    pub(super) start: DialogueStart,
+    pub(in crate::verbs) start: DialogueStart,
 }
 
 /// How a program in the container has ended.
@@ -70,9 +71,9 @@ impl Container<'_> {
             }
             Direction::Upload if is_folder || remote.ends_with('/') || name.is_empty() => {
                 let target = format!("{remote}/{}", split(transfer.local).1);
-                self.upload(transfer.local, &target).await
+                self.upload(transfer, &target).await
             }
-            Direction::Upload => self.upload(transfer.local, &remote).await,
+            Direction::Upload => self.upload(transfer, &remote).await,
         }
     }
 
@@ -128,22 +129,49 @@ impl Container<'_> {
         }
     }
 
-    async fn upload(&self, local: &str, target: &str) -> Result<()> {
+    async fn upload(&self, transfer: Transfer<'_>, target: &str) -> Result<()> {
+        let words = [
+            "sh",
+            "-c",
+            RECEIVE,
+            "sh",
+            target,
+            &self.staging_name(),
+            &transfer.overwrites.to_string(),
+        ];
+        let source = PathBuf::from(transfer.local);
+        let pack = move |output| {
+            pack::pack(&source, output).with_context(|| format!("cannot read {}", source.display()))
+        };
+        self.warn_of(&self.feed(&words, pack).await?, "a socket or a device");
+        Ok(())
+    }
+
+    /// Runs a command that prints little, and fails if it does.
+    pub(in crate::verbs) async fn output_of(&self, words: &[&str]) -> Result<String> {
+        let (sender, mut receiver) = mpsc::channel(CHUNKS_WAITING_MAX);
+        self.run(words, Some(sender)).await?.check()?;
+        let chunks: Vec<Bytes> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
+        Ok(String::from_utf8_lossy(&chunks.concat()).into_owned())
+    }
+
+    /// Runs a command whose input a worker writes. Fails if either does.
+    pub(in crate::verbs) async fn feed<T: Send + 'static>(
+        &self,
+        words: &[&str],
+        write: impl FnOnce(Box<dyn Write>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
         let start = DialogueStart {
             stdin: true,
             ..self.start.clone()
         };
-        let staging = self.staging_name();
-        let (input, output) = self
-            .exec(start, &["sh", "-c", RECEIVE, "sh", target, &staging])
-            .await?;
+        let (input, output) = self.exec(start, words).await?;
         let (sender, mut receiver) = mpsc::channel(CHUNKS_WAITING_MAX);
-        let source = PathBuf::from(local);
         let packing = self
             .context
             .host
             .workers
-            .run("bosun-pack", move || archive::send(&source, sender));
+            .run("bosun-pack", move || write(archive::writer(sender)));
         let sending = async {
             while let Some(chunk) = receiver.recv().await {
                 // If the script has ended, its exit says why.
@@ -152,17 +180,17 @@ impl Container<'_> {
                 }
             }
         };
-        let mut packed = Ok(Vec::new());
+        let mut packed = None;
         let feeding = async {
-            packed = tokio::join!(packing, sending).0?;
+            packed = Some(tokio::join!(packing, sending).0?);
             // Also after a failure, so that the script removes what has arrived.
             input.send(Input::End(DataEnd {})).await.unwrap_or_default();
             anyhow::Ok(())
         };
         let received = tokio::try_join!(feeding, async { self.wait(output, None).await?.check() });
-        let left_out = packed.with_context(|| format!("cannot read {local}"))?;
-        self.warn_of(&left_out, "a socket or a device");
-        received.map(drop)
+        let packed = packed.transpose()?;
+        received?;
+        packed.context("the command has ended before its input")
     }
 
     async fn run(&self, words: &[&str], stdout: Option<mpsc::Sender<Bytes>>) -> Result<Exit> {

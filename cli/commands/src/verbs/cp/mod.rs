@@ -5,7 +5,7 @@
 
 mod archive;
 pub(super) mod claim;
-mod container;
+pub(super) mod container;
 mod merge;
 mod pack;
 
@@ -20,6 +20,9 @@ use bosun_proto::api::DialogueStart;
 use clap::Args as ClapArgs;
 use container::Container;
 use std::path::Path;
+
+/// The image of a temporary pod that mounts claims.
+pub(super) const IMAGE: &str = "busybox:1.37";
 
 /// The arguments of `cp`.
 #[derive(Debug, ClapArgs)]
@@ -36,11 +39,14 @@ pub struct Args {
     #[arg(short, long, value_name = "NAME")]
     container: Option<String>,
     /// The image of the temporary pod that mounts a claim
-    #[arg(long, default_value = "busybox:1.37")]
+    #[arg(long, default_value = IMAGE)]
     image: String,
     /// The user of that pod [default: the image's user, or 65534 where root is forbidden]
     #[arg(long, value_name = "UID")]
     user: Option<u32>,
+    /// Overwrite files that a claim has already
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +61,8 @@ struct Transfer<'a> {
     direction: Direction,
     local: &'a str,
     remote: &'a str,
+    /// An upload may replace files.
+    overwrites: bool,
 }
 
 /// Copies a file or folder.
@@ -82,13 +90,23 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         direction,
         local,
         remote,
+        overwrites: true,
     };
     match object
         .split_once('/')
         .map(|(first, name)| (Kind::parse_word(first), first, name))
     {
         Some((Some(Kind::PersistentVolumeClaim), _, name)) => {
-            claim::copy(context, &args, name, transfer).await
+            claim::copy(
+                context,
+                &args,
+                name,
+                Transfer {
+                    overwrites: args.force,
+                    ..transfer
+                },
+            )
+            .await
         }
         // kubectl writes NAMESPACE/POD.
         Some((None, namespace, name)) => {

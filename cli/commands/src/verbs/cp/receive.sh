@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs in the container. Unpacks the archive of pack.rs in a private folder, and moves it to the path $1 by the rules of `cp -r`.
 # Neither tar nor the cp of BusyBox can do that: they replace an existing file, with its mode, owner and links. $2 is a unique name.
+# Unless $3 is `true`, it copies nothing if that would replace a file.
 set -eu
 status=0
 
@@ -53,6 +54,17 @@ merge() {
     fi
 }
 
+refuse_to_replace() {
+    if is_real_folder "$1" && [ -d "$2" ]; then
+        for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+            if exists "$entry"; then refuse_to_replace "$entry" "$2/${entry##*/}"; fi
+        done
+    elif exists "$2"; then
+        fail "${2#*/./} exists, so nothing was copied; stop what uses it, and add --force to overwrite it"
+        exit 1
+    fi
+}
+
 folder=$1
 [ -d "$folder" ] || folder=${1%/*}
 mkdir -p "$folder/"
@@ -63,5 +75,6 @@ staging=$folder/$2
 trap 'rm -rf "$staging" 2>/dev/null || { chmod -R u+w "$staging"; rm -rf "$staging"; }' EXIT
 trap 'exit 1' HUP INT PIPE TERM
 (cd -P "$staging" && tar -xof - --no-same-permissions)
+[ "$3" = true ] || refuse_to_replace "$staging/content" "$1"
 if [ -e "$staging/complete" ]; then merge "$staging/content" "$1"; else fail "the archive is incomplete"; fi
 exit "$status"

@@ -9,13 +9,13 @@ use bosun_proto::images::ARCHIVE_CHUNK_BYTES;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use ring::digest::{Context, SHA256};
-use std::io::{self, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// An open archive.
-pub(super) struct Archive {
+pub(in crate::verbs) struct Archive {
     file: Arc<dyn DiskFile>,
     sha256: String,
     size_bytes: u64,
@@ -40,9 +40,7 @@ impl Archive {
             )
             .into());
         } else {
-            let directory = context.environment.temporary.display();
-            copy_of_input(context)
-                .with_context(|| format!("cannot copy standard input to {directory} (TMPDIR)"))?
+            return Self::copy_of(context, io::stdin());
         };
         if file
             .read_at(0, &mut [0])
@@ -53,9 +51,22 @@ impl Archive {
                 path.display()
             );
         }
+        Self::of_file(file).with_context(unreadable)
+    }
+
+    /// Reads a pipe to its end.
+    pub(in crate::verbs) fn copy_of(context: &CommandContext, input: impl io::Read) -> Result<Self> {
+        let directory = context.environment.temporary.display();
+        Self::of_file(
+            copy_of_input(context, input)
+                .with_context(|| format!("cannot copy the archive to {directory} (TMPDIR)"))?,
+        )
+    }
+
+    fn of_file(file: Box<dyn DiskFile>) -> Result<Self> {
         let (mut digest, mut buffer, mut size_bytes) =
             (Context::new(&SHA256), vec![0; ARCHIVE_CHUNK_BYTES], 0);
-        while let count @ 1.. = file.read_at(size_bytes, &mut buffer).with_context(unreadable)? {
+        while let count @ 1.. = file.read_at(size_bytes, &mut buffer)? {
             digest.update(&buffer[..count]);
             size_bytes += count as u64;
         }
@@ -106,7 +117,7 @@ impl Archive {
 }
 
 /// A file without a name, so that nothing is left if the command is killed.
-fn copy_of_input(context: &CommandContext) -> io::Result<Box<dyn DiskFile>> {
+fn copy_of_input(context: &CommandContext, mut input: impl io::Read) -> io::Result<Box<dyn DiskFile>> {
     let disk = &context.host.disk;
     // Only its owner can enter the directory.
     let directory = context
@@ -117,7 +128,7 @@ fn copy_of_input(context: &CommandContext) -> io::Result<Box<dyn DiskFile>> {
     let file = disk.open(&directory.join("archive"), OpenMode::CreateNew);
     disk.remove_directory(&directory)?;
     let (file, mut buffer, mut offset) = (file?, vec![0; ARCHIVE_CHUNK_BYTES], 0);
-    while let count @ 1.. = io::stdin().read(&mut buffer)? {
+    while let count @ 1.. = input.read(&mut buffer)? {
         file.write_at(offset, &buffer[..count])?;
         offset += count as u64;
     }

@@ -12,7 +12,7 @@ use bosun_proto::images::{UPLOAD_WARNING, image_of};
 use bosun_proto::images_v1::{ImageCopy, LoadedImage};
 use bosun_proto::{Object, Resource as _};
 use serde_json::json;
-use std::path::Path;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -20,11 +20,15 @@ use tokio::time::{sleep, timeout};
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Loads the images of an archive. `name` is empty, or replaces the names in the archive.
-pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> Result<()> {
+pub(in crate::verbs) async fn load(
+    context: &CommandContext,
+    archive: &Archive,
+    name: &str,
+    labels: &BTreeMap<String, String>,
+) -> Result<()> {
     let (client, namespace) = (context.client()?, context.namespace());
-    let archive = Archive::open(context, file)?;
     let mut lines = LiveLines::new(context.terminal);
-    let parts = || archive.parts(namespace, &name);
+    let parts = || archive.parts(namespace, name);
     let mut upload = Box::pin(client.upload_image(&parts));
     let mut images = loop {
         match timeout(PROGRESS_INTERVAL, &mut upload).await {
@@ -37,6 +41,7 @@ pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> 
         if let Some(warning) = image.metadata_mut().annotations.remove(UPLOAD_WARNING) {
             context.terminal.warning(&warning);
         }
+        image.metadata_mut().labels.extend(labels.clone());
         write(&client, image, context.now()).await?;
     }
     for image in &images {

@@ -3,6 +3,9 @@
 mod archive;
 mod load;
 
+pub(super) use archive::Archive;
+pub(super) use load::load;
+
 use crate::command_context::CommandContext;
 use crate::failure::AlreadyReported;
 use crate::options::ClusterUse;
@@ -66,7 +69,15 @@ impl Args {
 /// Loads, lists or removes images.
 pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match args.action {
-        Action::Load { file, name } => load::run(context, &file, name.unwrap_or_default()).await,
+        Action::Load { file, name } => {
+            load(
+                context,
+                &Archive::open(context, &file)?,
+                &name.unwrap_or_default(),
+                &[].into(),
+            )
+            .await
+        }
         Action::List { all_namespaces } => {
             list(context, if all_namespaces { "" } else { context.namespace() }).await
         }

@@ -1,7 +1,8 @@
 //! Owns `bosun import`: prints manifests for the files of other programs. Works without a cluster.
 
-mod compose;
+pub(super) mod compose;
 mod crontab;
+mod variables;
 
 use crate::command_context::CommandContext;
 use anyhow::Result;
@@ -22,11 +23,11 @@ enum Format {
                       node. Ends with 1 if a line was left out.\n\nExamples:\n  crontab -l | bosun import crontab - >cronjobs.yaml\n  bosun import crontab /etc/crontab /etc/cron.d --node db-1"
     )]
     Crontab(crontab::Options),
-    /// Print Deployments, Services and claims for a Compose file
+    /// Print what `bosun deploy` applies for a Compose project
     #[command(
         after_help = "Needs Docker Compose 2 or newer, and the files that the services mount. If a service cannot work, it prints no \
                       manifest, and ends with 1.\n\nExamples:\n  bosun import compose >app.yaml\n  bosun import compose compose.yaml \
-                      production.yaml -n shop\n  docker compose --env-file production.env config --format json web | bosun import compose -"
+                      production.yaml -n shop\n  docker compose --env-file production.env config web | bosun import compose -"
     )]
     Compose(compose::Options),
 }
@@ -48,4 +49,17 @@ fn name_part(text: &str, length_max: usize) -> Option<String> {
         .join("-");
     name.truncate(length_max);
     (!name.is_empty()).then(|| name.trim_end_matches('-').to_ascii_lowercase())
+}
+
+/// A command for a shell.
+fn shell_words(words: &[String]) -> String {
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./:=@".contains(character);
+    let quoted = words.iter().map(|word| {
+        if !word.is_empty() && word.chars().all(is_plain) {
+            word.clone()
+        } else {
+            format!("'{}'", word.replace('\'', "'\\''"))
+        }
+    });
+    quoted.collect::<Vec<_>>().join(" ")
 }

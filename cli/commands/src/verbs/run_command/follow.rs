@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -50,6 +51,8 @@ pub(crate) struct Follower<'a> {
     pub(super) node: Option<&'a str>,
     /// The command gets this program's standard streams.
     pub(super) is_interactive: bool,
+    /// The command that gets this program's terminal.
+    pub(super) on_terminal: Option<&'a [OsString]>,
     /// The user has named an image, and is told if the command runs without it.
     pub(super) names_image: bool,
     /// Gets the output in place of standard output.
@@ -65,6 +68,7 @@ impl<'a> Follower<'a> {
             stop,
             node: None,
             is_interactive: false,
+            on_terminal: None,
             names_image: false,
             captured: None,
         }
@@ -94,7 +98,9 @@ impl<'a> Follower<'a> {
                     "the Pod Security level of namespace {namespace} allows no host processes; add --image"
                 );
             }
-            restricted_container::adapt(&stored, container);
+            if container["securityContext"].is_null() {
+                restricted_container::adapt(&stored, container);
+            }
         }
         let request = RunJobRequest {
             namespace: namespace.to_owned(),
@@ -172,7 +178,10 @@ impl<'a> Follower<'a> {
         if self.is_interrupted() {
             return Ok(INTERRUPTED);
         }
-        let stream = self.client.attach(start).await?;
+        let stream = self.client.attach(start.clone()).await?;
+        if let Some(words) = self.on_terminal {
+            return interactive::on_terminal(self.context, self.client, start, words, stream).await;
+        }
         match interactive::forward(self.context, self.stop, stream).await {
             Ok(code) => match timeout(RESULT_TIMEOUT, self.follow(name, told)).await {
                 // A command that is stopped may still exit with 0.

@@ -2,7 +2,9 @@
 //! attaches, and kills it when the client is lost (`node-agent/runtime/src/process/tether.rs`).
 
 use crate::command_context::CommandContext;
+use crate::failure::ExitWith;
 use crate::output::terminal::{eprint_bytes, print_bytes};
+use crate::pod_stream::Streams;
 use crate::signals::Stop;
 use crate::verbs::exec::start_of;
 use anyhow::{Context as _, Result, bail};
@@ -14,6 +16,7 @@ use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bytes::Bytes;
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::io::{self, Read as _};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -57,6 +60,33 @@ pub(super) async fn forward(
         code = code => code?,
         sent = send_input(input, &sender, stop) => match sent? {},
     }
+}
+
+/// Runs a command with this terminal beside the pod's `cat`, and then ends that. A terminal that attaches would miss the first output.
+pub(super) async fn on_terminal(
+    context: &CommandContext,
+    client: &Client,
+    start: DialogueStart,
+    words: &[OsString],
+    (to_cat, of_cat): (StreamSender, StreamReceiver),
+) -> Result<u8> {
+    let words = words
+        .iter()
+        .map(|word| Bytes::copy_from_slice(word.as_encoded_bytes()));
+    let stream = client
+        .exec(DialogueStart { tty: true, ..start }.with_words(words.collect()))
+        .await?;
+    let ended = Streams {
+        stdin: true,
+        tty: true,
+    }
+    .forward(context, stream)
+    .await;
+    to_cat.send(Input::Data(Bytes::new())).await.unwrap_or_default();
+    print_output(of_cat).await?;
+    ended
+        .map(|()| 0)
+        .or_else(|error| error.downcast().map(|ExitWith(code)| code))
 }
 
 /// Reads standard input. An empty piece is its end.

@@ -4,11 +4,13 @@
 mod follow;
 mod gaps;
 mod interactive;
+mod service;
 pub(super) mod start_failure;
 
 use super::command_pod::CommandPod;
 use crate::command_context::CommandContext;
 use crate::failure::{ExitWith, UsageError, render};
+use crate::raw_terminal::RawTerminal;
 use crate::signals::Stop;
 use anyhow::{Result, bail, ensure};
 use bosun_client::{Client, Query};
@@ -41,6 +43,12 @@ pub struct CommandArgs {
     /// Pass standard input on, and keep standard error apart, as ssh does. The output is not logged
     #[arg(short = 'i', long, conflicts_with_all = ["many", "retries"])]
     stdin: bool,
+    /// With -i: give it this terminal. The container needs `cat`
+    #[arg(short, long, requires = "stdin")]
+    tty: bool,
+    /// Run it with the image, variables, user and volumes of deploy/NAME or cronjob/NAME
+    #[arg(long, value_name = "KIND/NAME", conflicts_with = "each_node")]
+    from: Option<String>,
     /// Run it N times, with JOB_COMPLETION_INDEX from 0 to N-1. For three days, `bosun retry` can repeat the runs that failed
     #[arg(long, value_name = "N", group = "many", value_parser = clap::value_parser!(u32).range(1..=ARRAY_MAX))]
     array: Option<u32>,
@@ -71,18 +79,36 @@ impl CommandArgs {
             }
     }
 
-    /// Whether the user has said on which nodes the command runs.
-    pub fn chooses_nodes(&self) -> bool {
-        self.each_node || self.pod.node.is_some()
+    /// Whether the command needs nodes or objects that a temporary cluster lacks.
+    pub fn needs_cluster(&self) -> bool {
+        self.from.is_some() || self.each_node || self.pod.node.is_some()
     }
 
-    fn job_spec(&self, node: Option<&String>) -> Result<Value> {
+    fn has_terminal(&self) -> bool {
+        self.tty && RawTerminal::is_there()
+    }
+
+    /// `service` is the pod template that `--from` names.
+    fn job_spec(&self, node: Option<&String>, service: Option<Value>) -> Result<Value> {
         let words = self.words.iter().map(|word| word.to_str().map(str::to_owned));
         let words: Option<Vec<String>> = words.collect();
         let words =
             words.ok_or_else(|| UsageError::new("the command is not UTF-8 text; put it into a script"))?;
+        // The command of a terminal is started beside this one, which ends with its input.
+        let words = if self.has_terminal() {
+            vec!["cat".to_owned()]
+        } else {
+            words
+        };
         let pod = CommandPod {
             node: node.cloned(),
+            image: self.pod.image.clone().or_else(|| {
+                Some(
+                    service.as_ref()?["spec"]["containers"][0]["image"]
+                        .as_str()?
+                        .to_owned(),
+                )
+            }),
             ..self.pod.clone()
         };
         let mut spec = pod.job_spec(&words)?;
@@ -90,6 +116,9 @@ impl CommandArgs {
             && let Some(command) = spec["template"]["spec"]["containers"][0]["command"].as_array_mut()
         {
             command.insert(0, json!(TETHER));
+        }
+        if let Some(service) = service {
+            spec["template"] = service::merge(service, &spec["template"]["spec"]);
         }
         spec["ttlSecondsAfterFinished"] = json!(KEPT_SECONDS);
         if let Some(count) = self.array {
@@ -109,6 +138,7 @@ impl CommandArgs {
 pub async fn run(context: &CommandContext, client: &Client, args: &CommandArgs, stop: &Stop) -> Result<()> {
     let follower = Follower {
         is_interactive: args.stdin,
+        on_terminal: args.has_terminal().then_some(&args.words),
         names_image: args.pod.image.is_some(),
         ..Follower::new(context, client, stop)
     };
@@ -120,8 +150,12 @@ pub async fn run(context: &CommandContext, client: &Client, args: &CommandArgs, 
         if let Some(why) = args.pod.absent_node(client).await {
             bail!(why);
         }
+        let service = match &args.from {
+            Some(word) => Some(service::template(context, client, word).await?),
+            None => None,
+        };
         follower
-            .run(json!({"spec": args.job_spec(args.pod.node.as_ref())?}))
+            .run(json!({"spec": args.job_spec(args.pod.node.as_ref(), service)?}))
             .await?
     };
     if may_drop_input {
@@ -183,7 +217,7 @@ async fn on_node(follower: Follower<'_>, args: &CommandArgs, node: &Node) -> Res
         "the command was not run, because the node is cordoned"
     );
     let name = &node.metadata().name;
-    let mut spec = args.job_spec(Some(name))?;
+    let mut spec = args.job_spec(Some(name), None)?;
     // Nodes that a taint reserves are meant too.
     spec["template"]["spec"]["tolerations"] = json!([{"operator": "Exists", "effect": "NoSchedule"}]);
     let metadata = json!({"annotations": {"bosun.dev/start-deadline": NODE_START_DEADLINE}});

@@ -1,41 +1,45 @@
 //! What a service runs: its command, variables, user, limits and health check.
 
-use super::fields::{Service, text_of};
+use super::super::shell_words;
+use super::super::variables::{Variables, reveals};
+use super::fields::{GENERAL_ADVICE, Service, text_of};
+use super::images::Image;
+use super::warnings::Concern;
 use crate::duration;
 use crate::verbs::command_pod::literal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Variables with one of these in their names are credentials, ...
-const CREDENTIAL_PARTS: [&str; 5] = ["PASS", "SECRET", "TOKEN", "CREDENTIAL", "PRIVATE"];
-/// ... and so are those in which a word ends with one of these.
-const CREDENTIAL_ENDINGS: [&str; 5] = ["KEY", "KEYS", "PWD", "PW", "SALT"];
+/// Compose's default.
+const GRACE_SECONDS: u64 = 10;
 /// A startup probe with this `failureThreshold` never restarts its container. Compose restarts no unhealthy container either.
 const NEVER: u32 = 1_000_000;
 
-/// The pod with the service's container, but without volumes and credentials. Also returns the credentials.
-pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String, String>) {
+/// The pod with the service's container, but without volumes and its Secret. Also returns the content of that Secret. `values` are those
+/// that the pod must not show.
+pub(super) fn pod(
+    service: &mut Service,
+    image: &Image,
+    values: &[String],
+) -> (Value, BTreeMap<String, String>) {
+    let mut variables = variables(service);
     let (command, args) = command(service);
-    let (plain, credentials) = variables(service);
-    if let Some(option) = credential_option(&[&command[..], &args[..]].concat()) {
-        service.warn(&format!(
-            "the value of {option} in its command is in no Secret; put it into a variable of one, and write $(NAME) in the command"
-        ));
-    }
-    let (startup_probe, readiness_probe) = probes(service);
+    let (command, args) = (variables.hide(&command, values), variables.hide(&args, values));
+    let check = health_check(service, image).map(|words| hide_check(&words, &mut variables, values));
+    let (startup_probe, readiness_probe) = probes(service, image, check);
     let signal = service
         .take_text(&["stop_signal"])
         .map(|signal| signal_name(&signal));
     let container = json!({
         "name": service.label,
-        "image": image,
+        "image": image.name,
         "imagePullPolicy": pull_policy(service, image),
         "command": command,
         "args": args,
         "workingDir": service.take_text(&["working_dir"]),
-        "env": plain,
+        "env": variables.plain,
         "resources": resources(service),
-        "securityContext": security_context(service),
+        "securityContext": security_context(service, image),
         "startupProbe": startup_probe,
         "readinessProbe": readiness_probe,
         "lifecycle": {"stopSignal": signal},
@@ -47,7 +51,11 @@ pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String
     let groups: Vec<_> = groups
         .iter()
         .filter_map(text_of)
-        .map(|group| number_of(service, "group_add", &group))
+        .map(|group| {
+            number_of(service, "group_add", &group, || {
+                image.account("/etc/group", &group)
+            })
+        })
         .collect();
     let pod = json!({
         "containers": [container],
@@ -58,9 +66,9 @@ pub(super) fn pod(service: &mut Service, image: &str) -> (Value, BTreeMap<String
         "os": {"name": signal.map(|_| "linux")},
         "securityContext": {"sysctls": sysctls, "supplementalGroups": groups},
         "hostPID": shares_processes(service).then_some(true),
-        "terminationGracePeriodSeconds": seconds(service, "stop_grace_period"),
+        "terminationGracePeriodSeconds": seconds(service, "stop_grace_period").unwrap_or(GRACE_SECONDS),
     });
-    (pod, credentials)
+    (pod, variables.secret)
 }
 
 fn sysctls(service: &mut Service) -> Vec<Value> {
@@ -69,19 +77,19 @@ fn sysctls(service: &mut Service) -> Vec<Value> {
         if bosun_proto::sysctls::SAFE.contains(&name.as_str()) {
             sysctls.push(json!({"name": name, "value": text_of(&value)}));
         } else {
-            service.warn(&format!("nodes do not set the sysctl {name}; if the service needs it, set it in a privileged init container"));
+            service.warn(
+                Concern::Behaviour,
+                "nodes do not set this sysctl; check that the service works without it",
+                name,
+            );
         }
     }
     sysctls
 }
 
-fn literals(words: &[String]) -> Vec<String> {
-    words.iter().map(|word| literal(word)).collect()
-}
-
 fn command(service: &mut Service) -> (Vec<String>, Vec<String>) {
     let entrypoint: Option<Vec<String>> = service.take("entrypoint");
-    let command = literals(&service.take::<Vec<String>>("command"));
+    let command = service.take::<Vec<String>>("command");
     match entrypoint {
         Some(words) if words.concat().is_empty() => {
             if command.is_empty() {
@@ -89,68 +97,45 @@ fn command(service: &mut Service) -> (Vec<String>, Vec<String>) {
             }
             (command, Vec::new())
         }
-        words => (literals(&words.unwrap_or_default()), command),
+        words => (words.unwrap_or_default(), command),
     }
 }
 
-/// The first option in a command that seems to take a credential, as in `--requirepass word`. The command may be a shell's script.
-fn credential_option(command: &[String]) -> Option<String> {
-    let words: Vec<&str> = command.iter().flat_map(|part| part.split([' ', '='])).collect();
-    let option = words.windows(2).find(|pair| {
-        // These begin another option, a file or a variable.
-        let is_literal = !pair[1]
-            .trim_start_matches(['"', '\''])
-            .starts_with(['-', '/', '$']);
-        pair[0].starts_with("--") && is_literal && is_credential(pair[0], pair[1])
-    });
-    option.map(|pair| pair[0].to_owned())
-}
-
-/// The entries of `env`, and the credentials.
-fn variables(service: &mut Service) -> (Vec<Value>, BTreeMap<String, String>) {
-    let (mut plain, mut credentials) = (Vec::new(), BTreeMap::new());
-    for (name, value) in service.take::<BTreeMap<String, Value>>("environment") {
-        let fits_secret = name.chars().all(is_key_character);
+/// A run may get other values for the variables of `x-bosun.parameters`, so they are in no Secret.
+fn variables(service: &mut Service) -> Variables {
+    let mut variables = Variables::default();
+    let parameters: Vec<String> = service.take("x-bosun.parameters");
+    let all = service.take::<BTreeMap<String, Value>>("environment");
+    for name in parameters.iter().filter(|name| !all.contains_key(*name)) {
+        service.refuse(&format!(
+            "x-bosun.parameters: {name} is not in its environment; give it a default there"
+        ));
+    }
+    for (name, value) in all {
         match text_of(&value) {
-            None => service.warn(&format!(
-                "the variable {name} has no value here, and is left out; set it for the import"
-            )),
-            Some(value) if fits_secret && is_credential(&name, &value) => {
-                credentials.insert(name, value);
-            }
-            Some(value) => plain.push(json!({"name": name, "value": literal(&value)})),
+            None => service.warn(
+                Concern::Detail,
+                "the variable has no value here, and is left out",
+                name,
+            ),
+            Some(value) if parameters.contains(&name) => variables.add_plain(&name, &value),
+            Some(value) if variables.add(&name, &value) => {}
+            Some(_) => service.warn(
+                Concern::Data,
+                "no Secret can have this name, so the role view can read the value",
+                name,
+            ),
         }
     }
-    (plain, credentials)
+    variables
 }
 
-/// Whether a key of a ConfigMap or Secret may have this character.
-pub(super) fn is_key_character(character: char) -> bool {
-    character.is_ascii_alphanumeric() || "-._".contains(character)
-}
-
-pub(super) fn is_credential(name: &str, value: &str) -> bool {
-    let name = name.to_ascii_uppercase();
-    let mut words = name.split(|character: char| !character.is_ascii_alphanumeric());
-    let is_named = CREDENTIAL_PARTS.iter().any(|part| name.contains(part))
-        // As REDISCLI_AUTH, but not AUTH_URL.
-        || name.ends_with("AUTH")
-        || words.any(|word| CREDENTIAL_ENDINGS.iter().any(|ending| word.ends_with(ending)));
-    // As in postgres://user:password@db, also without the scheme.
-    let login = value
-        .split_once('@')
-        .map(|(login, _)| login.split_once("://").map_or(login, |(_, login)| login));
-    (is_named && !name.ends_with("_FILE") && !value.is_empty())
-        || login.is_some_and(|login| login.contains(':') && !login.contains(' '))
-        || value.to_ascii_lowercase().contains("password=")
-        || value.contains("PRIVATE KEY-----")
-}
-
-fn pull_policy(service: &mut Service, image: &str) -> Option<&'static str> {
-    let name = image.rsplit('/').next().unwrap_or(image);
+fn pull_policy(service: &mut Service, image: &Image) -> Option<&'static str> {
+    let name = image.name.rsplit('/').next().unwrap_or_default();
     // Kubernetes pulls such an image for each container, so a restart could bring another version.
     let is_latest = name.ends_with(":latest") || !name.contains(':');
     match service.take_text(&["pull_policy"]).as_deref() {
+        _ if image.is_own => Some("Never"),
         None | Some("missing" | "if_not_present" | "build") => is_latest.then_some("IfNotPresent"),
         Some("never") => Some("Never"),
         Some(_) => Some("Always"),
@@ -199,7 +184,7 @@ pub(super) fn quantity(service: &mut Service, size: &str) -> Option<String> {
     (number > 0).then(|| format!("{number}{}", ["", "Ki", "Mi", "Gi"][power]))
 }
 
-fn security_context(service: &mut Service) -> Value {
+fn security_context(service: &mut Service, image: &Image) -> Value {
     let user = service.take_text(&["user"]).unwrap_or_default();
     let (user, group) = user.split_once(':').unwrap_or((&user, ""));
     let mut may_escalate = None;
@@ -210,9 +195,7 @@ fn security_context(service: &mut Service) -> Value {
         ) {
             may_escalate = Some(false);
         } else {
-            service.warn(&format!(
-                "security_opt {option} is left out: check that the service works without it"
-            ));
+            service.warn(Concern::Detail, GENERAL_ADVICE, format!("security_opt {option}"));
         }
     }
     let [added, dropped] = ["cap_add", "cap_drop"].map(|key| {
@@ -223,8 +206,8 @@ fn security_context(service: &mut Service) -> Value {
     });
     let is_privileged: bool = service.take("privileged");
     json!({
-        "runAsUser": number_of(service, "user", user),
-        "runAsGroup": number_of(service, "user", group),
+        "runAsUser": number_of(service, "user", user, || image.account("/etc/passwd", user)),
+        "runAsGroup": number_of(service, "user", group, || image.account("/etc/group", group)),
         "privileged": is_privileged.then_some(true),
         // Kubernetes refuses the combination.
         "allowPrivilegeEscalation": may_escalate.filter(|_| !is_privileged),
@@ -234,15 +217,15 @@ fn security_context(service: &mut Service) -> Value {
 }
 
 /// The id of a user or group.
-fn number_of(service: &mut Service, key: &str, name: &str) -> Option<u32> {
+fn number_of(service: &mut Service, key: &str, name: &str, look_up: impl Fn() -> Option<u32>) -> Option<u32> {
     let number = if name == "root" {
         Some(0)
     } else {
-        name.parse().ok()
+        name.parse().ok().or_else(|| (!name.is_empty()).then(look_up)?)
     };
     if number.is_none() && !name.is_empty() {
         service.refuse(&format!(
-            "{key}: a pod needs a number in place of {name:?}; /etc/passwd and /etc/group of the image have it"
+            "{key}: a pod needs a number in place of {name:?}, which was not found in the image; give the number"
         ));
     }
     number
@@ -258,35 +241,67 @@ fn shares_processes(service: &mut Service) -> bool {
     mode.is_some()
 }
 
-/// The startup probe and the readiness probe. A pod gets no connections before its first good check. So unless the checks are frequent anyway,
-/// the startup probe repeats them sooner until then.
-fn probes(service: &mut Service) -> (Value, Value) {
-    let test: Vec<String> = service.take("healthcheck.test");
-    let is_disabled: bool = service.take("healthcheck.disable");
-    // The other keys then adjust the image's check, which pods never run. They stay in the service, so each gets a warning.
-    if test.is_empty() && !is_disabled {
-        return (Value::Null, Value::Null);
+/// The command of the service's check, or else of the image's.
+fn health_check(service: &mut Service, image: &Image) -> Option<Vec<String>> {
+    let own: Vec<String> = service.take("healthcheck.test");
+    let test = if own.is_empty() { &image.check.test } else { &own };
+    let command = match test.split_first() {
+        Some((form, words)) if form == "CMD" => Some(words.to_vec()),
+        Some((form, words)) if form == "CMD-SHELL" => {
+            Some(vec!["/bin/sh".to_owned(), "-c".to_owned(), words.join(" ")])
+        }
+        Some(_) | None => None,
+    };
+    if service.take("healthcheck.disable") || (command.is_none() && !own.is_empty()) {
+        service.take::<Value>("healthcheck");
+        return None;
     }
+    service.check.extend(command.clone().unwrap_or_default());
+    command
+}
+
+/// A probe cannot refer to a Secret, so a shell reads the check from there. An image whose check is not on the PATH may have no shell.
+fn hide_check(words: &[String], variables: &mut Variables, values: &[String]) -> Vec<String> {
+    let script = shell_words(words);
+    let has_shell = words
+        .first()
+        .is_some_and(|program| program == "/bin/sh" || !program.starts_with('/'));
+    if reveals(&words.join(" "), if has_shell { values } else { &[] }) {
+        vec![
+            "/bin/sh".to_owned(),
+            "-c".to_owned(),
+            format!("eval \"exec ${}\"", variables.name_for(&script)),
+        ]
+    } else {
+        words.iter().map(|word| literal(word)).collect()
+    }
+}
+
+/// The startup probe and the readiness probe. A pod gets no connections before its first good check, so the startup probe repeats the
+/// check each second until then.
+fn probes(service: &mut Service, image: &Image, command: Option<Vec<String>>) -> (Value, Value) {
+    let Some(command) = command else {
+        return (Value::Null, Value::Null);
+    };
     // The defaults are Docker's.
-    let interval = seconds(service, "healthcheck.interval").unwrap_or(30).max(1);
-    let start_interval = seconds(service, "healthcheck.start_interval").unwrap_or(5).max(1);
-    let timeout = seconds(service, "healthcheck.timeout").unwrap_or(30).max(1);
+    let mut setting = |path: &str, nanoseconds: u64| {
+        let of_image = (nanoseconds > 0).then(|| nanoseconds.div_ceil(1_000_000_000));
+        seconds(service, path).or(of_image).unwrap_or(30).max(1)
+    };
+    let interval = setting("healthcheck.interval", image.check.interval);
+    let timeout = setting("healthcheck.timeout", image.check.timeout);
     let retries = service
         .take::<Option<u32>>("healthcheck.retries")
+        .or(image.check.retries)
         .unwrap_or(3)
         .max(1);
     // Failures count for nothing before a pod's first good check.
-    seconds(service, "healthcheck.start_period");
-    let command = match test.split_first() {
-        Some((form, words)) if form == "CMD" && !is_disabled => literals(words),
-        Some((form, words)) if form == "CMD-SHELL" && !is_disabled => {
-            literals(&["/bin/sh".to_owned(), "-c".to_owned(), words.join(" ")])
-        }
-        Some(_) | None => return (Value::Null, Value::Null),
-    };
+    service.take_text(&["healthcheck.start_period", "healthcheck.start_interval"]);
     let probe = |period: u64, failures: u32| json!({"exec": {"command": command}, "periodSeconds": period, "timeoutSeconds": timeout, "failureThreshold": failures});
-    let startup = (interval > 2 * start_interval).then(|| probe(start_interval, NEVER));
-    (startup.into(), probe(interval, retries))
+    (
+        (interval > 1).then(|| probe(1, NEVER)).into(),
+        probe(interval, retries),
+    )
 }
 
 /// A duration in whole seconds, rounded up.

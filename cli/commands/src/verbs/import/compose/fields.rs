@@ -1,60 +1,58 @@
 //! The keys of one service. The conversion takes those that it knows, and each other one gets a warning, so none is dropped in silence.
 
+use super::warnings::{Concern, Warning};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 /// What to do about a key that has no equivalent, by the beginning of its path.
-const ADVICE: &[(&str, &str)] = &[
-    ("cgroup", "the node chooses the cgroups of pods"),
-    ("cpu", "set `cpus` instead"),
-    ("deploy.placement", "give the pod a nodeSelector"),
+const ADVICE: &[(&[&str], &str)] = &[
     (
-        "deploy.resources.reservations.devices",
-        "request the GPU in resources.limits, for example nvidia.com/gpu: 1",
+        &["cgroup"],
+        "left out, because the node chooses the cgroups of pods",
     ),
-    ("deploy.restart_policy", "the container is always restarted"),
-    ("deploy.update_config", "set the strategy of the Deployment"),
-    ("develop", "keep using Compose for development"),
+    (&["cpu"], "left out; set `cpus` instead"),
+    (&["deploy.placement"], "left out, so the service runs on any node"),
     (
-        "healthcheck.",
-        "pods ignore the image's HEALTHCHECK, so add a healthcheck.test",
+        &["deploy.resources.reservations.devices", "gpus"],
+        "left out; request the GPU in the Deployment's resources.limits, for example nvidia.com/gpu: 1",
     ),
+    (&["deploy.restart_policy"], "left out; set `restart` instead"),
+    (&["develop"], "left out; keep using Compose for development"),
     (
-        "devices",
-        "mount the device as a hostPath, in a privileged container",
+        &["healthcheck."],
+        "left out, because no check is known; add a healthcheck.test",
     ),
     (
-        "dns",
-        "pods use the name servers of their node; set dnsConfig for others",
+        &["devices"],
+        "left out; mount the device from /dev, in a privileged container",
     ),
     (
-        "gpus",
-        "request the GPU in resources.limits, for example nvidia.com/gpu: 1",
+        &["dns"],
+        "left out, because pods use the name servers of their node",
     ),
     (
-        "init",
-        "if the program leaves zombie processes, add an init such as tini to the image",
+        &["init"],
+        "left out; if the program leaves zombie processes, add an init such as tini to the image",
     ),
     (
-        "labels",
-        "if they configure a proxy such as Traefik, write an Ingress instead",
+        &["labels"],
+        "left out; if they configure a proxy such as Traefik, set x-bosun.domain instead",
     ),
     (
-        "logging",
-        "`bosun logs` shows the output, and a log collector can pass it on",
+        &["logging"],
+        "left out; `bosun logs` shows the output, and a log collector can pass it on",
     ),
     (
-        "platform",
-        "each node runs the image for its own CPU; choose nodes by the label kubernetes.io/arch",
+        &["platform"],
+        "left out, because each node runs the image for its own CPU",
     ),
-    ("post_start", "add lifecycle.postStart to the container"),
-    ("pre_stop", "add lifecycle.preStop to the container"),
     (
-        "ulimits",
-        "containers get the limits of the agent or engine; raise them there",
+        &["ulimits"],
+        "left out, because containers get the limits of the agent or engine; raise them there",
     ),
 ];
-const GENERAL_ADVICE: &str = "Bosun has no equivalent; check that the service works without it";
+pub(super) const GENERAL_ADVICE: &str =
+    "left out, because Bosun has no equivalent; check that the service works without it";
 
 /// A service during its conversion.
 pub(super) struct Service {
@@ -62,8 +60,10 @@ pub(super) struct Service {
     pub(super) name: String,
     /// The name of its objects.
     pub(super) label: String,
-    pub(super) warnings: Vec<String>,
+    pub(super) warnings: Vec<Warning>,
     pub(super) errors: Vec<String>,
+    /// The words of its health check.
+    pub(super) check: Vec<String>,
     fields: Value,
 }
 
@@ -74,6 +74,7 @@ impl Service {
             label,
             warnings: Vec::new(),
             errors: Vec::new(),
+            check: Vec::new(),
             fields: Value::Object(fields),
         }
     }
@@ -92,14 +93,24 @@ impl Service {
         parsed.ok().flatten().unwrap_or_default()
     }
 
+    /// The key with this path, which stays in the service.
+    pub(super) fn peek(&self, path: &str) -> &Value {
+        path.split('.').fold(&self.fields, |value, key| &value[key])
+    }
+
     /// The last of these keys that is present. Versions of Compose differ in whether they quote a number.
     pub(super) fn take_text(&mut self, paths: &[&str]) -> Option<String> {
         let values: Vec<Value> = paths.iter().map(|path| self.take(path)).collect();
         values.iter().rev().find_map(text_of)
     }
 
-    pub(super) fn warn(&mut self, message: &str) {
-        self.warnings.push(format!("service {}: {message}", self.name));
+    pub(super) fn warn(&mut self, concern: Concern, kind: &'static str, detail: impl Into<String>) {
+        self.warnings.push(Warning {
+            concern,
+            kind,
+            subject: self.name.clone(),
+            detail: detail.into(),
+        });
     }
 
     pub(super) fn refuse(&mut self, message: &str) {
@@ -107,10 +118,21 @@ impl Service {
     }
 
     pub(super) fn warn_of_the_rest(&mut self) {
+        // A typing error here would drop a schedule or a domain.
+        for path in remaining(&self.fields["x-bosun"], "x-bosun.") {
+            self.refuse(&format!(
+                "{path} is unknown; the keys are schedule, time_zone, parameters, domain and port"
+            ));
+        }
         for path in remaining(&self.fields.take(), "") {
-            let advice = ADVICE.iter().find(|(beginning, _)| path.starts_with(beginning));
-            let advice = advice.map_or(GENERAL_ADVICE, |(_, advice)| advice);
-            self.warn(&format!("{path} is left out: {advice}"));
+            let advice = ADVICE
+                .iter()
+                .find(|(beginnings, _)| beginnings.iter().any(|beginning| path.starts_with(beginning)));
+            self.warn(
+                Concern::Detail,
+                advice.map_or(GENERAL_ADVICE, |(_, advice)| advice),
+                path,
+            );
         }
     }
 }
@@ -130,7 +152,7 @@ pub(super) fn remaining(fields: &Value, prefix: &str) -> Vec<String> {
         let path = format!("{prefix}{key}");
         let is_section = matches!(
             key.as_str(),
-            "deploy" | "healthcheck" | "resources" | "limits" | "reservations"
+            "deploy" | "update_config" | "healthcheck" | "resources" | "limits" | "reservations"
         );
         match value {
             _ if key.starts_with("x-") => {}
@@ -166,4 +188,12 @@ pub(super) fn prune(value: &mut Value) {
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
+}
+
+/// Enough of a digest to tell the versions of one thing apart.
+pub(in crate::verbs) fn digest(content: &Value) -> String {
+    format!(
+        "{:x}",
+        bytes::Bytes::copy_from_slice(&bosun_identity::sha256(content.to_string().as_bytes())[..5])
+    )
 }

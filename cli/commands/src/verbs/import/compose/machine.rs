@@ -1,23 +1,23 @@
-//! What the import takes from this machine: the output of Docker Compose, mounted files, and variables.
+//! What a project takes from this machine: the output of Docker Compose, mounted files, and variables.
 #![expect(
     clippy::disallowed_methods,
     reason = "an import reads this machine once, at the edge"
 )]
 
-use super::Options;
+use super::docker::Compose;
 use super::project::Input;
-use crate::failure::UsageError;
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
 
-/// The ways to call Compose.
-const PROGRAMS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
 const PROJECT_BYTES_MAX: u64 = 16 << 20;
-/// A larger file goes into no ConfigMap or Secret.
+/// A directory with more files is no configuration.
+const FILES_MAX: usize = 200;
+/// A larger file or directory goes into no Secret.
 pub(super) const FILE_BYTES_MAX: u64 = 512 << 10;
 
 /// What is at the source of a mount.
@@ -35,58 +35,55 @@ pub(super) enum Found {
     Special,
 }
 
-pub(super) fn read_project(options: &Options) -> Result<Input> {
-    let here = std::env::current_dir().context("cannot find the working directory")?;
-    if options.files.iter().any(|file| file == Path::new("-")) {
-        if options.files.len() > 1 || !options.profile.is_empty() {
-            return Err(
-                UsageError::new("with -, give other files and profiles to `docker compose config`").into(),
-            );
-        }
-        return Ok(Input {
-            json: bounded(io::stdin()).context("cannot read standard input")?,
-            directory: here,
-            compose: PROGRAMS[0].iter().map(|word| (*word).to_owned()).collect(),
-        });
-    }
-    let mut compose: Vec<String> = installed()?.iter().map(|word| (*word).to_owned()).collect();
-    for file in &options.files {
-        compose.extend(["-f".to_owned(), file.display().to_string()]);
-    }
-    for profile in &options.profile {
-        compose.extend(["--profile".to_owned(), profile.clone()]);
-    }
-    let mut command = Command::new(&compose[0]);
-    command.args(&compose[1..]).args(["config", "--format", "json"]);
-    // Compose's own warnings, as about a variable that is not set, go straight to the user.
-    let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-    let output = output.context("cannot run Docker Compose")?;
-    ensure!(
-        output.status.success(),
-        "Docker Compose cannot read the project; its message is above"
-    );
-    let first = options.files.first().map(|file| here.join(file));
-    let directory = first.and_then(|file| fs::canonicalize(file.parent()?).ok());
+/// A project that somebody has read with Compose already.
+pub(super) fn read_input() -> Result<Input> {
     Ok(Input {
-        json: output.stdout,
-        directory: directory.unwrap_or(here),
-        compose,
+        config: bounded(io::stdin()).context("cannot read standard input")?,
+        directory: std::env::current_dir().context("cannot find the working directory")?,
+        ..Input::default()
     })
 }
 
-/// Version 1 has no JSON output.
-fn installed() -> Result<&'static [&'static str]> {
-    for program in PROGRAMS {
-        let mut command = Command::new(program[0]);
-        let output = command.args(&program[1..]).args(["version", "--short"]).output();
-        if output.is_ok_and(|output| output.status.success() && !output.stdout.starts_with(b"1.")) {
-            return Ok(program);
-        }
-    }
-    bail!(
-        "this needs Docker Compose 2 or newer, as `docker compose` or `docker-compose`. Install it (https://docs.docker.com/compose/install/), \
-         or pass the output of `docker compose config --format json` to `bosun import compose -`"
-    )
+pub(super) fn read_project(compose: &Compose, files: &[PathBuf]) -> Result<Input> {
+    let config = compose
+        .ask_aloud(&["config"])
+        .context("Docker Compose cannot read the project")?;
+    // Versions before 2.28 lack these options.
+    let environment = compose.ask(&["config", "--environment"]).unwrap_or_default();
+    let used = compose
+        .ask(&["config", "--variables", "--format", "json"])
+        .unwrap_or_default();
+    let used: Map<String, Value> = serde_json::from_str(&used).unwrap_or_default();
+    let variables: BTreeMap<String, String> = environment
+        .lines()
+        .filter_map(|line| line.split_once('='))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect();
+    let here = std::env::current_dir().context("cannot find the working directory")?;
+    // Without a file, Compose searches the directories above, too.
+    let has_project = |directory: &&Path| {
+        ["compose", "docker-compose"].iter().any(|name| {
+            ["yaml", "yml"]
+                .iter()
+                .any(|end| directory.join(name).with_extension(end).exists())
+        })
+    };
+    let directory = match files.first() {
+        Some(file) => here
+            .join(file)
+            .parent()
+            .and_then(|parent| fs::canonicalize(parent).ok()),
+        None => here.ancestors().find(has_project).map(Path::to_owned),
+    };
+    Ok(Input {
+        config: config.into_bytes(),
+        directory: directory.unwrap_or(here),
+        interpolated: used
+            .keys()
+            .filter_map(|name| variables.get(name).cloned())
+            .collect(),
+        variables,
+    })
 }
 
 fn bounded(reader: impl Read) -> Result<Vec<u8>> {
@@ -119,6 +116,31 @@ pub(super) fn find(path: &Path) -> io::Result<Found> {
             mode: metadata.permissions().mode(),
         }
     })
+}
+
+/// The files of a small directory by their paths in it, each with its mode. `None` if it is large or unreadable, or has other things.
+pub(super) fn small_tree(root: &Path) -> Option<BTreeMap<String, (Vec<u8>, u32)>> {
+    let (mut files, mut pending, mut size) = (BTreeMap::new(), vec![root.to_owned()], 0);
+    while let Some(directory) = pending.pop() {
+        for entry in fs::read_dir(directory).ok()? {
+            let path = entry.ok()?.path();
+            match find(&path).ok()? {
+                Found::Directory { .. } if !path.is_symlink() => pending.push(path),
+                Found::File { bytes, mode }
+                    if size + bytes.len() as u64 <= FILE_BYTES_MAX && files.len() < FILES_MAX =>
+                {
+                    size += bytes.len() as u64;
+                    files.insert(path.strip_prefix(root).ok()?.to_str()?.to_owned(), (bytes, mode));
+                }
+                Found::Nothing
+                | Found::Directory { .. }
+                | Found::File { .. }
+                | Found::LargeFile
+                | Found::Special => return None,
+            }
+        }
+    }
+    Some(files).filter(|files| !files.is_empty())
 }
 
 pub(super) fn variable(name: &str) -> Option<String> {

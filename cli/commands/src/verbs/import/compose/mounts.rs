@@ -1,12 +1,15 @@
-//! The files of a service: volumes become claims, small files become ConfigMaps and Secrets, and directories share one claim.
+//! The files of a service: volumes become claims, configuration becomes Secrets, and directories with data share one claim.
 
-use super::container::{is_credential, is_key_character, quantity};
-use super::fields::{Service, remaining, text_of};
+use super::super::variables::is_key_character;
+use super::container::quantity;
+use super::fields::{GENERAL_ADVICE, Service, digest, remaining, text_of};
+use super::images::Image;
 use super::machine::{self, FILE_BYTES_MAX, Found};
-use super::project::{Definitions, Names};
+use super::project::{CLAIM, Definitions, Names};
+use super::warnings::Concern;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -31,6 +34,9 @@ const OF_MACHINE: &[&str] = &[
     "/var/log",
     "/var/run",
 ];
+
+/// The address of Docker's name server, which pods lack.
+const DOCKER_RESOLVER: &str = "127.0.0.11";
 
 #[derive(Deserialize)]
 struct Mount {
@@ -59,6 +65,24 @@ struct Grant {
     gid: Option<String>,
 }
 
+/// Data that a claim gets once, before its first service starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::verbs) struct Seed {
+    /// The id of the image of a service that mounts it. Empty if the local Docker lacks that image.
+    pub(in crate::verbs) image: String,
+    pub(in crate::verbs) source: Source,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::verbs) enum Source {
+    /// A directory that this machine lacks.
+    Nothing,
+    /// A directory or a large file of this machine.
+    Path(PathBuf),
+    /// A volume begins with what the image has at `target`. Docker may have data of it under `name`.
+    Volume { name: Option<String>, target: String },
+}
+
 /// The volumes of one pod.
 #[derive(Default)]
 pub(super) struct PodVolumes {
@@ -66,6 +90,8 @@ pub(super) struct PodVolumes {
     pub(super) volumes: BTreeMap<String, Value>,
     pub(super) mounts: Vec<Value>,
     pub(super) claims: BTreeSet<String>,
+    /// The Secrets with its files.
+    pub(super) secrets: Vec<Value>,
     pub(super) writes_to_claim: bool,
     /// It must not start before [`FILES_CLAIM`] has its data.
     pub(super) needs_copy: bool,
@@ -109,10 +135,12 @@ pub(super) struct Storage<'a> {
     pub(super) definitions: &'a Definitions,
     /// The directory of the project.
     pub(super) directory: &'a Path,
-    /// The ConfigMaps and Secrets with files.
-    pub(super) objects: Vec<Value>,
-    /// What has to be copied into [`FILES_CLAIM`], with the arguments of `bosun cp`.
-    pub(super) copies: BTreeMap<PathBuf, Vec<String>>,
+    /// Those of Compose, which has also read `.env`.
+    pub(super) variables: &'a BTreeMap<String, String>,
+    /// The paths of this machine that any service may write.
+    pub(super) written: Vec<PathBuf>,
+    /// By claim and the path in it.
+    pub(super) seeds: BTreeMap<(String, String), Seed>,
 }
 
 impl Storage<'_> {
@@ -120,28 +148,25 @@ impl Storage<'_> {
         &mut self,
         service: &mut Service,
         names: &mut Names,
-        container: &Value,
+        image: &Image,
     ) -> PodVolumes {
         let mut pod = PodVolumes::default();
-        for mount in service.take::<Vec<Mount>>("volumes") {
+        let mounts = service.take::<Vec<Mount>>("volumes");
+        for mount in &mounts {
             let target = &mount.target;
             match mount.r#type.as_str() {
-                "bind" => self.bind(service, names, &mount, container, &mut pod),
+                "bind" => {
+                    // Nothing can be mounted inside a Secret.
+                    let is_parent = mounts
+                        .iter()
+                        .any(|other| other.target != *target && Path::new(&other.target).starts_with(target));
+                    self.bind(service, (mount, is_parent), image, &mut pod);
+                }
                 "tmpfs" => {
                     let size = text_of(&mount.tmpfs["size"]).and_then(|size| quantity(service, &size));
                     pod.add_memory(target, size.as_ref());
                 }
-                "volume" if mount.source.is_empty() => {
-                    // An emptyDir hides the files of the image, which Docker copies into a volume.
-                    if container["securityContext"]["readOnlyRootFilesystem"] == true {
-                        pod.add("scratch", json!({"emptyDir": {}}), (target, None), false);
-                    }
-                    service.warn(&format!("the files in {target} are lost when the pod is replaced; give the volume a name to keep them"));
-                }
-                "volume" => {
-                    let (claim, _) = names.of("PersistentVolumeClaim", &mount.source, &mount.source);
-                    pod.mount_claim(&claim, &mount, mount.volume["subpath"].as_str());
-                }
+                "volume" => self.volume(&service.name, names, mount, image, &mut pod),
                 other => service.refuse(&format!(
                     "the volume at {target} has the type {other}, which Bosun lacks; use a named volume"
                 )),
@@ -156,7 +181,11 @@ impl Storage<'_> {
             {
                 match option.strip_prefix("size=") {
                     Some(text) => size = quantity(service, text),
-                    None => service.warn(&format!("the option {option} of the tmpfs {target} is left out: all users can write and run files there")),
+                    None => service.warn(
+                        Concern::Detail,
+                        "left out, so all users can write and run files there",
+                        format!("{option} of tmpfs {target}"),
+                    ),
                 }
             }
             pod.add_memory(target, size.as_ref());
@@ -170,14 +199,18 @@ impl Storage<'_> {
         for (section, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for grant in service.take::<Vec<Grant>>(section) {
                 let target = Path::new(directory).join(grant.target.as_ref().unwrap_or(&grant.source));
-                self.grant(
-                    service,
-                    names,
-                    (section, &grant),
-                    &target.to_string_lossy(),
-                    &mut pod,
-                );
+                self.grant(service, (section, &grant), &target.to_string_lossy(), &mut pod);
             }
+        }
+        let is_mounted = |path: &&String| {
+            pod.mounts.iter().any(|mount| {
+                mount["mountPath"]
+                    .as_str()
+                    .is_some_and(|at| Path::new(path).starts_with(at) || Path::new(at).starts_with(path))
+            })
+        };
+        for path in image.volumes.iter().filter(|path| !is_mounted(path)) {
+            service.warn(Concern::Data, "files that the service writes to this VOLUME of its image are lost at each restart; list it under `volumes` to keep them", path);
         }
         if !service.take::<Vec<String>>("volumes_from").is_empty() {
             service.refuse("volumes_from cannot work; list the volumes themselves");
@@ -185,12 +218,50 @@ impl Storage<'_> {
         pod
     }
 
+    fn volume(
+        &mut self,
+        service: &str,
+        names: &mut Names,
+        mount: &Mount,
+        image: &Image,
+        pod: &mut PodVolumes,
+    ) {
+        let origin = if mount.source.is_empty() {
+            format!("{service}{}", mount.target)
+        } else {
+            mount.source.clone()
+        };
+        let (claim, _) = names.of(CLAIM, &origin, &origin);
+        let sub_path = mount.volume["subpath"].as_str();
+        pod.mount_claim(&claim, mount, sub_path);
+        let name = self
+            .definitions
+            .volumes
+            .get(&mount.source)
+            .and_then(|volume| text_of(&volume["name"]));
+        let is_copied = sub_path.is_none() && mount.volume["nocopy"] != true;
+        let seed = Seed {
+            image: image.id.clone(),
+            source: Source::Volume {
+                name,
+                target: if is_copied {
+                    mount.target.clone()
+                } else {
+                    String::new()
+                },
+            },
+        };
+        // The files come from a service that may write them, such as the one whose static files a proxy serves.
+        if !mount.read_only || !self.seeds.contains_key(&(claim.clone(), String::new())) {
+            self.seeds.insert((claim, String::new()), seed);
+        }
+    }
+
     fn bind(
         &mut self,
         service: &mut Service,
-        names: &mut Names,
-        mount: &Mount,
-        container: &Value,
+        (mount, is_parent): (&Mount, bool),
+        image: &Image,
         pod: &mut PodVolumes,
     ) {
         let (source, path) = (&mount.source, Path::new(&mount.source));
@@ -203,153 +274,177 @@ impl Storage<'_> {
             .strip_prefix(self.directory)
             .ok()
             .filter(|_| self.directory != Path::new("/"));
+        if remaining(&mount.bind, "").iter().any(|key| key == "propagation") {
+            service.warn(
+                Concern::Detail,
+                GENERAL_ADVICE,
+                format!("the propagation of {}", mount.target),
+            );
+        }
         if in_project.is_none() && (source == "/" || OF_MACHINE.iter().any(|known| path.starts_with(known))) {
-            service.warn(&format!("{source} becomes a hostPath, so it is that of whichever node runs the pod; add a nodeSelector if that matters"));
-            pod.add(
+            service.warn(
+                Concern::Behaviour,
+                "this becomes a hostPath, so it is that of whichever node runs the pod",
+                source,
+            );
+            return pod.add(
                 "host",
                 json!({"hostPath": {"path": source}}),
                 (&mount.target, None),
                 mount.read_only,
             );
-        } else {
-            // Relative paths stay the same in each checkout of the project.
-            let sub_path = match in_project {
-                Some(relative) => Path::new("project").join(relative),
-                None => Path::new("host").join(path.strip_prefix("/").unwrap_or(path)),
-            };
-            let sub_path = sub_path.to_string_lossy();
-            let sub_path = sub_path.trim_end_matches('/');
-            match machine::find(path) {
-                Err(error) => service.refuse(&format!(
-                    "cannot read {source}: {error}; run the import as a user who can"
-                )),
-                Ok(Found::Special) => service.refuse(&format!(
-                    "{source} is a socket or device of this machine; connect over the network instead"
-                )),
-                Ok(Found::File { bytes, mode }) => {
-                    if !mount.read_only {
-                        service.warn(&format!(
-                            "{} becomes read-only; if the service writes to it, mount its directory instead",
-                            mount.target
-                        ));
-                    }
-                    let name = path.file_name().unwrap_or_default().to_string_lossy();
-                    let file = SmallFile {
-                        origin: sub_path,
-                        name: &name,
-                        is_secret: holds_key(&name, &bytes),
-                        bytes,
-                    };
-                    self.add_file(names, file, (&mount.target, executable(mode)), pod);
-                }
-                Ok(Found::Nothing | Found::Directory { is_empty: true }) => {
-                    service.warn(&format!("{source} is missing or empty here, so {} begins as an empty directory in the claim {FILES_CLAIM}", mount.target));
-                    pod.mount_claim(FILES_CLAIM, mount, Some(sub_path));
-                }
-                Ok(found @ (Found::LargeFile | Found::Directory { is_empty: false })) => {
-                    let arguments = || copy_arguments(source, &found, sub_path, container);
-                    self.copies.entry(path.to_owned()).or_insert_with(arguments);
-                    pod.needs_copy = true;
-                    pod.mount_claim(FILES_CLAIM, mount, Some(sub_path));
-                }
-            }
         }
-        if remaining(&mount.bind, "").iter().any(|key| key == "propagation") {
-            service.warn(&format!(
-                "the propagation of {} is left out: set mountPropagation on the mount",
-                mount.target
-            ));
+        let is_written = self
+            .written
+            .iter()
+            .any(|other| other.starts_with(path) || path.starts_with(other));
+        let may_be_configuration = in_project.is_some() && !is_written && !is_parent;
+        if let Some(files) = may_be_configuration.then(|| machine::small_tree(path)).flatten() {
+            return add_files(service, files, (&mount.target, None), pod);
+        }
+        // Relative paths stay the same in each checkout of the project.
+        let sub_path = match in_project {
+            Some(relative) => Path::new("project").join(relative),
+            None => Path::new("host").join(path.strip_prefix("/").unwrap_or(path)),
+        };
+        let sub_path = sub_path.to_string_lossy().trim_end_matches('/').to_owned();
+        match machine::find(path) {
+            Err(error) => service.refuse(&format!(
+                "cannot read {source}: {error}; run this as a user who can"
+            )),
+            Ok(Found::Special) => service.refuse(&format!(
+                "{source} is a socket or device of this machine; connect over the network instead"
+            )),
+            Ok(Found::File { bytes, mode }) => {
+                if !mount.read_only {
+                    service.warn(Concern::Behaviour, "the file becomes read-only; if the service writes to it, mount its directory instead", &mount.target);
+                }
+                let name = path
+                    .file_name()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned();
+                add_files(
+                    service,
+                    [(name.clone(), (bytes, mode))].into(),
+                    (&mount.target, Some(&name)),
+                    pod,
+                );
+            }
+            Ok(found @ (Found::Nothing | Found::LargeFile | Found::Directory { .. })) => {
+                if matches!(found, Found::LargeFile | Found::Directory { is_empty: false }) {
+                    service.warn(Concern::Data, "this is data, so it is copied only once, and later changes here are not deployed; configuration must be small, in the project, and mounted with :ro", &mount.target);
+                    pod.needs_copy = true;
+                }
+                pod.mount_claim(FILES_CLAIM, mount, Some(&sub_path));
+                // An empty directory brings its owner.
+                let source = if matches!(found, Found::Nothing) {
+                    Source::Nothing
+                } else {
+                    Source::Path(path.to_owned())
+                };
+                self.seeds.insert(
+                    (FILES_CLAIM.to_owned(), sub_path),
+                    Seed {
+                        image: image.id.clone(),
+                        source,
+                    },
+                );
+            }
         }
     }
 
+    /// Compose mounts a secret with its owner, so the service can read it. Here it belongs to root, so everybody may.
     fn grant(
-        &mut self,
+        &self,
         service: &mut Service,
-        names: &mut Names,
         (section, grant): (&str, &Grant),
         target: &str,
         pod: &mut PodVolumes,
     ) {
-        let (source, is_secret) = (&grant.source, section == "secrets");
-        let definitions = if is_secret {
+        let source = &grant.source;
+        let definitions = if section == "secrets" {
             &self.definitions.secrets
         } else {
             &self.definitions.configs
         };
-        let (bytes, mode) = match content_of(definitions.get(source).unwrap_or(&Value::Null)) {
+        let (bytes, mode) = match content_of(definitions.get(source).unwrap_or(&Value::Null), self.variables)
+        {
             Ok(found) => found,
             Err(why) => return service.refuse(&format!("{section}.{source}: {why}")),
         };
         let stated = grant.mode.as_u64().and_then(|mode| u32::try_from(mode).ok());
-        let mut stated = stated.or_else(|| u32::from_str_radix(grant.mode.as_str()?, 8).ok());
-        if grant.uid.is_some() || grant.gid.is_some() {
-            service.warn(&format!("the owner of {target} is left out: it belongs to root, and all users of the container can read it"));
-            stated = stated.map(|mode| mode | 0o444);
-        }
-        let is_secret = is_secret || holds_key(source, &bytes);
-        let file = SmallFile {
-            origin: &format!("{section}/{source}"),
-            name: source,
-            is_secret,
-            bytes,
-        };
-        self.add_file(names, file, (target, stated.or(executable(mode))), pod);
-    }
-
-    fn add_file(
-        &mut self,
-        names: &mut Names,
-        file: SmallFile<'_>,
-        (target, mode): (&str, Option<u32>),
-        pod: &mut PodVolumes,
-    ) {
-        let kind = if file.is_secret { "Secret" } else { "ConfigMap" };
-        let (name, is_new) = names.of(kind, file.origin, file.name);
-        let key = file
-            .name
-            .trim_start_matches('.')
-            .replace(|character| !is_key_character(character), "-");
-        if is_new {
-            let (field, content) = match (String::from_utf8(file.bytes), file.is_secret) {
-                (Ok(text), true) => ("stringData", text),
-                (Ok(text), false) => ("data", text),
-                (Err(binary), true) => ("data", BASE64_STANDARD.encode(binary.as_bytes())),
-                (Err(binary), false) => ("binaryData", BASE64_STANDARD.encode(binary.as_bytes())),
-            };
-            self.objects.push(
-                json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, field: {&key: content}}),
+        let stated = stated.or_else(|| u32::from_str_radix(grant.mode.as_str()?, 8).ok());
+        if grant.uid.is_some() || grant.gid.is_some() || stated.is_some_and(|mode| mode & 0o004 == 0) {
+            service.warn(
+                Concern::Detail,
+                "the file belongs to root, and all users of the container can read it",
+                target,
             );
         }
-        let volume = if file.is_secret {
-            json!({"secret": {"secretName": name, "defaultMode": mode}})
-        } else {
-            json!({"configMap": {"name": name, "defaultMode": mode}})
-        };
-        pod.add("file", volume, (target, Some(&key)), false);
+        add_files(
+            service,
+            [(source.clone(), (bytes, stated.unwrap_or(mode)))].into(),
+            (target, Some(source)),
+            pod,
+        );
     }
 }
 
-struct SmallFile<'a> {
-    /// Tells it from other files of the same name.
-    origin: &'a str,
-    name: &'a str,
-    is_secret: bool,
-    bytes: Vec<u8>,
+/// Mounts these files, or only the one with the given name, from a Secret that is named by its content.
+fn add_files(
+    service: &mut Service,
+    files: BTreeMap<String, (Vec<u8>, u32)>,
+    (target, only): (&str, Option<&str>),
+    pod: &mut PodVolumes,
+) {
+    let (mut text, mut binary, mut items) = (Map::new(), Map::new(), Vec::new());
+    for (number, (path, (bytes, mode))) in files.into_iter().enumerate() {
+        let key: String = path
+            .replace(|character| !is_key_character(character), "-")
+            .chars()
+            .take(200)
+            .collect();
+        let key = format!("{number}-{key}");
+        // Only this part of the mode carries over, because the file has another owner in the pod.
+        items.push(json!({"key": key, "path": path, "mode": (mode & 0o111 != 0).then_some(0o755)}));
+        match String::from_utf8(bytes) {
+            Ok(content) => {
+                if content.contains(DOCKER_RESOLVER) {
+                    service.warn(Concern::Behaviour, "the file names 127.0.0.11, the name server of Docker, which pods lack; use the one in /etc/resolv.conf", &path);
+                }
+                text.insert(key, content.into())
+            }
+            Err(content) => binary.insert(key, BASE64_STANDARD.encode(content.as_bytes()).into()),
+        };
+    }
+    let name = format!("{}-files-{}", service.label, digest(&json!([text, binary])));
+    pod.add(
+        "file",
+        json!({"secret": {"secretName": name, "items": items}}),
+        (target, only),
+        true,
+    );
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": text, "data": binary});
+    if !pod.secrets.contains(&secret) {
+        pod.secrets.push(secret);
+    }
 }
 
 /// The bytes and the mode of a top-level secret or config.
-fn content_of(definition: &Value) -> Result<(Vec<u8>, u32), String> {
+fn content_of(definition: &Value, variables: &BTreeMap<String, String>) -> Result<(Vec<u8>, u32), String> {
     if let Some(text) = definition["content"].as_str() {
         return Ok((text.into(), 0));
     }
     if let Some(name) = definition["environment"].as_str() {
         let value = machine::variable(name)
-            .ok_or_else(|| format!("the variable {name} is not set; export it for the import"))?;
+            .or_else(|| variables.get(name).cloned())
+            .ok_or_else(|| format!("the variable {name} is not set; export it, or put it into .env"))?;
         return Ok((value.into(), 0));
     }
     let path = definition["file"]
         .as_str()
-        .ok_or("the import cannot read an external one; give it a `file`")?;
+        .ok_or("Bosun cannot read an external one; give it a `file`")?;
     match machine::find(Path::new(path)) {
         Ok(Found::File { bytes, mode }) => Ok((bytes, mode)),
         Ok(_) => Err(format!(
@@ -358,36 +453,4 @@ fn content_of(definition: &Value) -> Result<(Vec<u8>, u32), String> {
         )),
         Err(error) => Err(format!("cannot read {path}: {error}")),
     }
-}
-
-/// Only this part of a file's mode carries over, because the file has another owner in the pod.
-fn executable(mode: u32) -> Option<u32> {
-    (mode & 0o111 != 0).then_some(0o755)
-}
-
-/// Whether a file has a private key, or a setting such as `password = x`.
-fn holds_key(name: &str, bytes: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(bytes);
-    let mut settings = text.lines().filter_map(|line| line.trim().split_once(['=', ':']));
-    let is_name = |text: &str| text.trim_matches([' ', '"']).chars().all(is_key_character);
-    is_credential(name, "-")
-        || text.contains("PRIVATE KEY-----")
-        || settings.any(|(name, value)| is_name(name) && is_credential(name, value.trim()))
-}
-
-/// The arguments of the `bosun cp` that brings a mounted file or directory into the claim, as the container's user.
-fn copy_arguments(source: &str, found: &Found, sub_path: &str, container: &Value) -> Vec<String> {
-    // With `/.`, a repeated command does not put a directory inside its first copy.
-    let content = if matches!(found, Found::LargeFile) {
-        ""
-    } else {
-        "/."
-    };
-    let user = container["securityContext"]["runAsUser"].as_u64();
-    let mut words = vec![
-        format!("{source}{content}"),
-        format!("pvc/{FILES_CLAIM}:{sub_path}"),
-    ];
-    words.extend(user.map(|user| format!("--user={user}")));
-    words
 }

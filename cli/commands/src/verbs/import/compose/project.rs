@@ -1,50 +1,149 @@
-//! Converts a whole project: gives each service its objects, in the order of `depends_on`, and says what is left to do.
+//! Converts a whole project: gives each service its objects, in the order of `depends_on`.
 
-use super::super::name_part;
-use super::container;
-use super::fields::{self, Service, remaining};
-use super::mounts::{FILES_CLAIM, PodVolumes, Storage};
+use super::super::{name_part, variables};
+use super::fields::{self, Service, digest, remaining, text_of};
+use super::images::Image;
+use super::mounts::{FILES_CLAIM, PodVolumes, Seed, Storage};
 use super::network::{self, Network};
+use super::warnings::{self, Concern, Warning};
+use super::{container, workloads};
 use anyhow::{Context as _, Result, ensure};
-use bosun_core::kinds::depends_on::{DEPENDS_ON_ANNOTATION, FILLED_ANNOTATION};
+use bosun_core::kinds::depends_on::DEPENDS_ON_ANNOTATION;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+/// The labels of each object: the name of its project, and that of its service.
+pub(in crate::verbs) const PROJECT_LABEL: &str = "bosun.dev/project";
+pub(in crate::verbs) const SERVICE_LABEL: &str = "bosun.dev/service";
 /// Leaves room for suffixes within the 63 characters of a label.
 const NAME_MAX: usize = 45;
-const CLAIM: &str = "PersistentVolumeClaim";
+pub(super) const CLAIM: &str = "PersistentVolumeClaim";
 /// A volume of Docker has no size, and a local claim may hold more than it requests.
 const CLAIM_SIZE: &str = "1Gi";
 const COMPLETED: &str = "service_completed_successfully";
 
-pub(super) struct Input {
-    /// The output of `docker compose config --format json`.
-    pub(super) json: Vec<u8>,
+#[derive(Default)]
+pub(in crate::verbs) struct Input {
+    /// The output of `docker compose config`. Its JSON form would lack `x-bosun`.
+    pub(super) config: Vec<u8>,
     pub(super) directory: PathBuf,
-    /// The command that calls Compose for this project.
-    pub(super) compose: Vec<String>,
+    /// All variables that Compose knows.
+    pub(super) variables: BTreeMap<String, String>,
+    /// The values that Compose has put into the file.
+    pub(super) interpolated: Vec<String>,
 }
 
 #[derive(Default)]
-pub(super) struct Converted {
-    pub(super) objects: Vec<Value>,
+pub(in crate::verbs) struct Converted {
+    /// In the order in which to apply them. They have no namespace.
+    pub(in crate::verbs) objects: Vec<Value>,
+    /// By their names in pods.
+    pub(in crate::verbs) images: BTreeMap<String, Image>,
+    /// By claim and the path in it.
+    pub(in crate::verbs) seeds: BTreeMap<(String, String), Seed>,
+    /// Claims that have to be on one node.
+    pub(in crate::verbs) claim_groups: Vec<BTreeSet<String>>,
     pub(super) warnings: Vec<String>,
     pub(super) errors: Vec<String>,
-    pub(super) notes: Vec<String>,
 }
 
 /// The top level of a project.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Definitions {
+pub(in crate::verbs) struct Definitions {
     name: String,
     services: BTreeMap<String, Map<String, Value>>,
     networks: BTreeMap<String, Value>,
-    volumes: BTreeMap<String, Value>,
+    pub(super) volumes: BTreeMap<String, Value>,
     pub(super) secrets: BTreeMap<String, Value>,
     pub(super) configs: BTreeMap<String, Value>,
+}
+
+impl Definitions {
+    pub(in crate::verbs) fn parse(input: &Input) -> Result<Self> {
+        const WRONG: &str =
+            "this is not the output of `docker compose config`; give a Compose file by its name";
+        let text = bosun_yaml::decode(&input.config).ok().context(WRONG)?;
+        let mut json = bosun_yaml::documents(&text)
+            .ok()
+            .context(WRONG)?
+            .first()
+            .context(WRONG)?
+            .to_json();
+        // A file that Compose has not read may lack its name, and has short forms that are not understood here.
+        ensure!(json["name"].is_string(), WRONG);
+        fields::unescape(&mut json);
+        let definitions: Self = serde_json::from_value(json).context(WRONG)?;
+        ensure!(
+            !definitions.services.is_empty(),
+            "the project has no service; if they belong to a profile, add --profile NAME"
+        );
+        Ok(definitions)
+    }
+
+    /// The name of the project, as a label and a namespace can have it.
+    pub(in crate::verbs) fn project(&self) -> String {
+        label_of(&self.name)
+    }
+
+    /// Each service with the name of its image in Docker, and whether Compose builds that image.
+    pub(in crate::verbs) fn images(&self) -> impl Iterator<Item = (&str, String, bool)> {
+        let builds = |fields: &Map<String, Value>| fields.get("build").is_some_and(|build| !build.is_null());
+        let name_of = move |(service, fields): (&String, &Map<String, Value>)| {
+            let of_build = || {
+                if builds(fields) {
+                    format!("{}-{service}", self.name)
+                } else {
+                    String::new()
+                }
+            };
+            fields.get("image").and_then(text_of).unwrap_or_else(of_build)
+        };
+        // A service may use the image that another one builds.
+        let built: Vec<String> = self
+            .services
+            .iter()
+            .filter(|(_, fields)| builds(fields))
+            .map(name_of)
+            .collect();
+        self.services.iter().map(move |service| {
+            (
+                service.0.as_str(),
+                name_of(service),
+                built.contains(&name_of(service)),
+            )
+        })
+    }
+
+    /// The values of all variables, except those that stay in their pods.
+    fn hidden_values(&self) -> impl Iterator<Item = String> {
+        let all = self
+            .services
+            .values()
+            .filter_map(|fields| fields.get("environment")?.as_object())
+            .flatten();
+        all.filter(|(name, _)| !variables::is_plain(name))
+            .filter_map(|(_, value)| text_of(value))
+    }
+
+    fn written_paths(&self) -> Vec<PathBuf> {
+        let mounts = self
+            .services
+            .values()
+            .filter_map(|fields| fields.get("volumes")?.as_array())
+            .flatten();
+        let written = mounts.filter(|mount| mount["type"] == "bind" && mount["read_only"] != true);
+        written
+            .filter_map(|mount| Some(mount["source"].as_str()?.into()))
+            .collect()
+    }
+}
+
+/// A name of Compose, as objects and labels can have it.
+pub(in crate::verbs) fn label_of(name: &str) -> String {
+    name_part(name, NAME_MAX).unwrap_or_else(|| "unnamed".to_owned())
 }
 
 #[derive(Deserialize)]
@@ -65,7 +164,7 @@ impl Names {
         if let Some(name) = self.by_origin.get(&(kind, origin.to_owned())) {
             return (name.clone(), false);
         }
-        let plain = name_part(wanted, NAME_MAX).unwrap_or_else(|| "unnamed".to_owned());
+        let plain = label_of(wanted);
         let mut candidates =
             std::iter::once(plain.clone()).chain((2..).map(|number| format!("{plain}-{number}")));
         let name = candidates
@@ -87,32 +186,33 @@ struct Draft {
 }
 
 struct Project<'a> {
-    name: &'a str,
+    definitions: &'a Definitions,
     names: Names,
     network: Network,
     storage: Storage<'a>,
-    /// The services that others wait for until they have completed, with the name of their Job once that is known.
-    jobs: BTreeMap<String, String>,
-    /// The images that Compose builds.
-    built: BTreeSet<String>,
-    /// The option that commands need for the namespace.
-    scope: String,
+    /// By service.
+    images: BTreeMap<&'a str, Image>,
+    /// The values that no pod may show.
+    hidden: Vec<String>,
+    /// The services that others wait for until they have completed.
+    migrations: BTreeSet<String>,
+    /// What others have to wait for, by service: a Job, a Deployment or nothing.
+    workloads: BTreeMap<String, Value>,
+    objects: Vec<Value>,
+    warnings: Vec<Warning>,
+    errors: Vec<String>,
 }
 
-pub(super) fn convert(input: Input, namespace: Option<&str>) -> Result<Converted> {
-    const WRONG: &str =
-        "this is not the output of `docker compose config --format json`; give a Compose file by its name";
-    let text = bosun_yaml::decode(&input.json).ok().context(WRONG)?;
-    let mut json: Value = serde_json::from_str(&text).context(WRONG)?;
-    fields::unescape(&mut json);
-    let mut definitions: Definitions = serde_json::from_value(json).context(WRONG)?;
-    ensure!(
-        !definitions.services.is_empty(),
-        "the project has no service; if they belong to a profile, add --profile NAME"
-    );
-    let services = std::mem::take(&mut definitions.services);
+/// `inspect` gives what the local Docker says of an image, or null.
+pub(super) fn convert(input: &Input, inspect: impl Fn(&str) -> Value) -> Result<Converted> {
+    let definitions = &Definitions::parse(input)?;
+    let mut found = BTreeMap::new();
+    let images = definitions.images().map(|(service, name, is_built)| {
+        let found = found.entry(name.clone()).or_insert_with(|| inspect(&name));
+        (service, Image::of(&definitions.project(), &name, is_built, found))
+    });
     let mut project = Project {
-        name: &definitions.name,
+        definitions,
         names: Names {
             taken: [
                 ("Service", "kubernetes".to_owned()),
@@ -123,87 +223,101 @@ pub(super) fn convert(input: Input, namespace: Option<&str>) -> Result<Converted
         },
         network: Network::default(),
         storage: Storage {
-            definitions: &definitions,
+            definitions,
             directory: &input.directory,
-            objects: Vec::new(),
-            copies: BTreeMap::new(),
+            variables: &input.variables,
+            written: definitions.written_paths(),
+            seeds: BTreeMap::new(),
         },
-        jobs: BTreeMap::new(),
-        built: BTreeSet::new(),
-        scope: namespace.map(|name| format!(" -n {name}")).unwrap_or_default(),
+        images: images.collect(),
+        hidden: definitions
+            .hidden_values()
+            .chain(input.interpolated.iter().cloned())
+            .collect(),
+        migrations: BTreeSet::new(),
+        workloads: BTreeMap::new(),
+        objects: Vec::new(),
+        warnings: Network::warnings(&definitions.networks),
+        errors: Vec::new(),
     };
-    let mut drafts = project.draft_all(services);
-    share_nodes(&mut drafts);
-    let claims: BTreeSet<&String> = drafts.values().flat_map(|draft| &draft.volumes.claims).collect();
-    let mut converted = Converted {
-        objects: claims.into_iter().map(|name| claim(name)).collect(),
-        ..Converted::default()
-    };
-    converted.objects.append(&mut project.storage.objects);
+    let mut drafts = project.draft_all();
+    let claim_groups = share_nodes(&mut drafts);
+    let labels = json!({PROJECT_LABEL: definitions.project()});
+    project
+        .objects
+        .extend(claim_groups.iter().flatten().map(|name| claim(name, &labels)));
     while let Some((_, draft)) = drafts.pop_first() {
-        project.finish(draft, &mut drafts, &mut converted);
+        project.finish(draft, &mut drafts);
     }
-    converted
-        .warnings
-        .extend(project.network.warnings(&definitions.networks));
     for (name, volume) in &definitions.volumes {
-        if remaining(volume, "")
-            .iter()
-            .any(|key| key != "name" && volume[key] != "local")
-        {
-            converted.warnings.push(format!(
-                "volume {name}: its settings are left out, so it becomes an empty directory on one node; write a PersistentVolume for other storage"
-            ));
-        }
+        let keys = remaining(volume, "")
+            .into_iter()
+            .filter(|key| key != "name" && volume[key] != "local");
+        project.warnings.extend(keys.map(|detail| Warning {
+            concern: Concern::Data,
+            kind: "left out of the volume, which becomes a directory on one node; for other storage, create its claim first",
+            subject: name.clone(),
+            detail,
+        }));
     }
-    for object in &mut converted.objects {
-        object["metadata"]["namespace"] = json!(namespace);
-        fields::prune(object);
-    }
-    converted.notes = project.notes(&input.compose, !definitions.volumes.is_empty());
-    Ok(converted)
+    Ok(Converted {
+        objects: project.objects,
+        images: project
+            .images
+            .into_values()
+            .map(|image| (image.name.clone(), image))
+            .collect(),
+        seeds: project.storage.seeds,
+        claim_groups,
+        warnings: warnings::lines(&project.warnings),
+        errors: project.errors,
+    })
 }
 
 impl Project<'_> {
-    fn draft_all(&mut self, services: BTreeMap<String, Map<String, Value>>) -> BTreeMap<String, Draft> {
+    fn draft_all(&mut self) -> BTreeMap<String, Draft> {
+        let services = &self.definitions.services;
         // A service whose name is valid has to keep it, whatever the others are called.
-        for name in services
-            .keys()
-            .filter(|name| name_part(name, NAME_MAX).as_ref() == Some(name))
-        {
+        for name in services.keys().filter(|name| label_of(name) == **name) {
             self.names.of("Service", name, name);
         }
-        let drafts = services.into_iter().map(|(name, fields)| {
-            let (label, _) = self.names.of("Service", &name, &name);
-            (name.clone(), self.draft(Service::new(name, label, fields)))
+        let drafts = services.iter().map(|(name, fields)| {
+            let (label, _) = self.names.of("Service", name, name);
+            (
+                name.clone(),
+                self.draft(Service::new(name.clone(), label, fields.clone())),
+            )
         });
         drafts.collect()
     }
 
     fn draft(&mut self, mut service: Service) -> Draft {
-        let image = self.image(&mut service);
-        let (mut pod, credentials) = container::pod(&mut service, &image);
-        pod["hostname"] = json!(self.network.add(&mut service));
-        network::configure(&mut service, &mut pod);
-        let volumes = self
-            .storage
-            .volumes_of(&mut service, &mut self.names, &pod["containers"][0]);
-        let mut objects = Vec::new();
-        if !credentials.is_empty() {
-            let (name, _) = self
-                .names
-                .of("Secret", &service.name, &format!("{}-env", service.label));
+        let image = &self.images[service.name.as_str()];
+        // Compose has selected the service already.
+        service.take_text(&["image", "build", "profiles"]);
+        if image.name.is_empty() {
+            service.refuse("it has neither `image` nor `build`; give one, or remove the service");
+        } else if image.id.is_empty() && service.peek("healthcheck.test").is_null() {
+            service.warn(
+                Concern::Detail,
+                "Docker lacks the image here, so any HEALTHCHECK in it does not count",
+                &image.name,
+            );
+        }
+        let (mut pod, variables) = container::pod(&mut service, image, &self.hidden);
+        self.network.add(&mut service, &mut pod);
+        let mut volumes = self.storage.volumes_of(&mut service, &mut self.names, image);
+        let mut objects = std::mem::take(&mut volumes.secrets);
+        if !variables.is_empty() {
+            let name = format!("{}-env-{}", service.label, digest(&json!(variables)));
             pod["containers"][0]["envFrom"] = json!([{"secretRef": {"name": name}}]);
-            objects.push(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": credentials}));
+            objects.push(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": variables}));
         }
         let dependencies: BTreeMap<String, Dependency> = service.take("depends_on");
         let awaited = dependencies
             .iter()
             .filter(|(_, dependency)| dependency.condition == COMPLETED);
-        self.jobs
-            .extend(awaited.map(|(name, _)| (name.clone(), String::new())));
-        // Compose has selected the service already.
-        service.take::<Value>("profiles");
+        self.migrations.extend(awaited.map(|(name, _)| name.clone()));
         Draft {
             service,
             pod,
@@ -213,77 +327,74 @@ impl Project<'_> {
         }
     }
 
-    fn image(&mut self, service: &mut Service) -> String {
-        let image = service.take_text(&["image"]);
-        if service.take::<Value>("build").is_null() {
-            if image.is_none() {
-                service.refuse("it has neither `image` nor `build`; give one, or remove the service");
-            }
-            return image.unwrap_or_default();
-        }
-        let image = image.unwrap_or_else(|| format!("{}-{}", self.name, service.name));
-        self.built.insert(image.clone());
-        image
-    }
-
     /// Adds the objects of a service, after those of the `others` that it depends on.
-    fn finish(&mut self, mut draft: Draft, others: &mut BTreeMap<String, Draft>, converted: &mut Converted) {
+    fn finish(&mut self, mut draft: Draft, others: &mut BTreeMap<String, Draft>) {
         let mut awaited = Vec::from_iter(draft.volumes.needs_copy.then(|| format!("pvc/{FILES_CLAIM}")));
         for (name, dependency) in &draft.dependencies {
             if let Some(first) = others.remove(name) {
-                self.finish(first, others, converted);
+                self.finish(first, others);
             }
             // An optional dependency may belong to a profile that is off.
-            if let Some(label) = self.names.by_origin.get(&("Service", name.clone())) {
-                awaited.push(match self.jobs.get(name) {
-                    Some(job) => format!("job/{job}"),
-                    None if dependency.condition == "service_healthy" => format!("deployment/{label}"),
-                    None => format!("deployment/{label}=started"),
-                });
-            }
+            let workload = self.workloads.get(name).unwrap_or(&Value::Null);
+            let name = workload["name"].as_str().unwrap_or_default();
+            awaited.extend(match workload["kind"].as_str() {
+                Some("Job") => Some(format!("job/{name}")),
+                Some("Deployment") if dependency.condition == "service_healthy" => {
+                    Some(format!("deployment/{name}"))
+                }
+                Some("Deployment") => Some(format!("deployment/{name}=started")),
+                Some(_) | None => None,
+            });
         }
-        let claims = draft.volumes.claims.iter();
-        let claims = claims.map(|claim| {
-            (
-                claim.clone(),
-                json!({"persistentVolumeClaim": {"claimName": claim}}),
-            )
-        });
-        draft.volumes.volumes.extend(claims);
-        for (name, volume) in &mut draft.volumes.volumes {
-            volume["name"] = json!(name);
-        }
-        draft.pod["volumes"] = draft.volumes.volumes.values().cloned().collect();
-        draft.pod["containers"][0]["volumeMounts"] = json!(draft.volumes.mounts);
-        let mut workload = if self.jobs.contains_key(&draft.service.name) {
-            self.job(&mut draft)
+        let labels = json!({PROJECT_LABEL: self.definitions.project(), SERVICE_LABEL: draft.service.label});
+        let template = draft.template(&labels);
+        let (service, mut open) = (&mut draft.service, Vec::new());
+        let is_job =
+            self.migrations.contains(&service.name) || service.peek("deploy.mode") == "replicated-job";
+        let mut workload = if let Some(schedule) = service.take_text(&["x-bosun.schedule"]) {
+            // Each run would wait for a migration that may be gone. `bosun deploy` changes CronJobs last instead.
+            awaited.clear();
+            workloads::cron_job(service, template, &schedule)
+        } else if is_job {
+            service.take_text(&["deploy.mode"]);
+            workloads::job(service, template)
         } else {
-            self.add_services(&mut draft);
-            deployment(&mut draft)
+            open = self.add_services(service, &mut draft.objects);
+            workloads::deployment(service, template, draft.volumes.writes_to_claim)
         };
-        let awaited = Some(awaited.join(", ")).filter(|text| !text.is_empty());
-        workload["metadata"]["annotations"] = json!({DEPENDS_ON_ANNOTATION: awaited});
-        workload["spec"]["template"] =
-            json!({"metadata": {"labels": {"app": draft.service.label}}, "spec": draft.pod});
-        draft.service.warn_of_the_rest();
-        converted
-            .objects
-            .extend(draft.objects.into_iter().chain([workload]));
-        converted.warnings.append(&mut draft.service.warnings);
-        converted.errors.append(&mut draft.service.errors);
+        workload["metadata"]["annotations"][DEPENDS_ON_ANNOTATION] =
+            json!(Some(awaited.join(", ")).filter(|text| !text.is_empty()));
+        self.workloads.insert(
+            service.name.clone(),
+            json!({"kind": workload["kind"], "name": workload["metadata"]["name"]}),
+        );
+        draft.objects.push(workload);
+        draft.objects.iter_mut().for_each(fields::prune);
+        // An empty selector means something, so it is not pruned.
+        for mut object in self
+            .network
+            .policy(service, &self.definitions.networks, &open)
+            .into_iter()
+            .chain(draft.objects)
+        {
+            object["metadata"]["labels"] = labels.clone();
+            self.objects.push(object);
+        }
+        service.warn_of_the_rest();
+        self.warnings.append(&mut service.warnings);
+        self.errors.append(&mut service.errors);
     }
 
-    fn add_services(
-        &mut self,
-        Draft {
-            service,
-            pod,
-            objects,
-            ..
-        }: &mut Draft,
-    ) {
-        objects.push(self.network.internal(service, pod));
-        let ports = self.network.published(service, &self.scope);
+    /// Returns the ports that are open to the outside, as a NetworkPolicy names them.
+    fn add_services(&mut self, service: &mut Service, objects: &mut Vec<Value>) -> Vec<Value> {
+        let mut open = Vec::new();
+        if let Some((of_domain, port)) = network::domain(service) {
+            objects.extend(of_domain);
+            open.push(json!({"port": port}));
+        }
+        objects.push(self.network.internal(service));
+        let ports = self.network.published(service);
+        open.extend(ports.iter().map(|port| json!({"port": port["targetPort"], "protocol": port["protocol"].as_str().unwrap_or("TCP")})));
         if !ports.is_empty() {
             let wanted = format!("{}-published", service.label);
             let (name, _) = self
@@ -294,129 +405,63 @@ impl Project<'_> {
                 json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}),
             );
         }
-    }
-
-    fn job(&mut self, Draft { service, pod, .. }: &mut Draft) -> Value {
-        let restart = service.take_text(&["restart"]).unwrap_or_default();
-        let retries = match restart.strip_prefix("on-failure") {
-            Some(count) => count.trim_start_matches(':').parse().ok(),
-            None => Some(0),
-        };
-        pod["restartPolicy"] = json!("Never");
-        // A Job cannot be changed. With a new name, a changed migration runs again, and the services wait for that run.
-        fields::prune(pod);
-        let [first, second, third, ..] = bosun_identity::sha256(pod.to_string().as_bytes());
-        let name = format!("{}-{first:02x}{second:02x}{third:02x}", service.label);
-        self.jobs.insert(service.name.clone(), name.clone());
-        let metadata = json!({"name": name, "labels": {"app": service.label}});
-        json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"backoffLimit": retries}})
-    }
-
-    fn notes(&self, compose: &[String], has_volumes: bool) -> Vec<String> {
-        let (scope, mut notes) = (&self.scope, Vec::new());
-        if !self.built.is_empty() {
-            let (compose, images) = (shell_words(compose), shell_words(&self.built));
-            notes.push(format!("Build the images, and bring them into the cluster:\n  {compose} build\n  docker save {images} | bosun image load -{scope}"));
-        }
-        let copies = &self.storage.copies;
-        if !copies.is_empty() {
-            notes.push("Apply the manifests, and then copy the mounted directories. Their services wait for the last command:".to_owned());
-            let outermost = copies
-                .iter()
-                .filter(|(path, _)| !path.ancestors().skip(1).any(|above| copies.contains_key(above)));
-            notes.extend(outermost.map(|(_, words)| format!("  bosun cp {}{scope}", shell_words(words))));
-            notes.push(format!(
-                "  bosun annotate pvc {FILES_CLAIM} {FILLED_ANNOTATION}=true{scope}"
-            ));
-        }
-        if has_volumes {
-            notes.push("The claims of named volumes begin empty, without Docker's data or the image's files. Restore a dump, or use `bosun cp`.".to_owned());
-        }
-        if !self.jobs.is_empty() {
-            notes.push("A Job runs again when its service has changed, or after you have deleted it, and not with each apply.".to_owned());
-        }
-        if scope.is_empty() {
-            notes.push("Give each project its own namespace (-n NAME), because objects of the same name replace each other.".to_owned());
-        }
-        notes
+        open
     }
 }
 
-fn deployment(
-    Draft {
-        service,
-        pod,
-        volumes,
-        ..
-    }: &mut Draft,
-) -> Value {
-    if let Some(policy) = service
-        .take_text(&["restart"])
-        .filter(|policy| !matches!(policy.as_str(), "always" | "unless-stopped"))
-    {
-        service.warn(&format!("restart: {policy} is left out: the container restarts whenever it ends; make it a Job if it should run once"));
+impl Draft {
+    /// The template of its pods.
+    fn template(&mut self, labels: &Value) -> Value {
+        let claims = self.volumes.claims.iter();
+        let claims = claims.map(|claim| {
+            (
+                claim.clone(),
+                json!({"persistentVolumeClaim": {"claimName": claim}}),
+            )
+        });
+        self.volumes.volumes.extend(claims);
+        for (name, volume) in &mut self.volumes.volumes {
+            volume["name"] = json!(name);
+        }
+        self.pod["volumes"] = self.volumes.volumes.values().cloned().collect();
+        self.pod["containers"][0]["volumeMounts"] = json!(self.volumes.mounts);
+        let mut labels = labels.clone();
+        labels["app"] = json!(self.service.label);
+        json!({"metadata": {"labels": labels}, "spec": self.pod.take()})
     }
-    if service
-        .take_text(&["deploy.mode"])
-        .is_some_and(|mode| mode != "replicated")
-    {
-        service.warn(
-            "deploy.mode is left out: for one pod on each node, change the Deployment into a DaemonSet",
-        );
-    }
-    let scale: Option<u32> = service.take("scale");
-    let mut replicas = service.take::<Option<u32>>("deploy.replicas").or(scale);
-    if volumes.writes_to_claim && replicas > Some(1) {
-        service.warn("it gets one replica, because it writes to a volume; raise `replicas` if its copies can share the files");
-        replicas = None;
-    }
-    // In a rolling update, two pods would write to the claim, or need the same port of the node.
-    let strategy = (volumes.writes_to_claim || pod["hostNetwork"] == true).then_some("Recreate");
-    let spec = json!({"replicas": replicas, "selector": {"matchLabels": {"app": service.label}}, "strategy": {"type": strategy}});
-    json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": service.label}, "spec": spec})
 }
 
-fn claim(name: &str) -> Value {
+fn claim(name: &str, labels: &Value) -> Value {
     let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": CLAIM_SIZE}}});
-    json!({"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": name}, "spec": spec})
+    json!({"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": name, "labels": labels}, "spec": spec})
 }
 
 /// A claim gets the node of its first pod. So that no pod needs claims on two nodes, all pods that are connected by claims list one of them.
-fn share_nodes(drafts: &mut BTreeMap<String, Draft>) {
+/// Returns the groups of connected claims.
+fn share_nodes(drafts: &mut BTreeMap<String, Draft>) -> Vec<BTreeSet<String>> {
     let mut groups: Vec<BTreeSet<String>> = Vec::new();
     for own in drafts.values().map(|draft| &draft.volumes.claims) {
         let connected = groups.extract_if(.., |group| !group.is_disjoint(own));
         let group = connected.flatten().chain(own.iter().cloned()).collect();
         groups.push(group);
     }
-    for group in groups {
+    groups.retain(|group| !group.is_empty());
+    for group in &groups {
         let users = |claim: &String| {
             drafts
                 .values()
                 .filter(|draft| draft.volumes.claims.contains(claim))
                 .count()
         };
-        // `bosun cp` is the first pod of the claim with the directories.
         let common = group
             .iter()
             .max_by_key(|claim| (*claim == FILES_CLAIM, users(claim)));
         for draft in drafts
             .values_mut()
-            .filter(|draft| !draft.volumes.claims.is_disjoint(&group))
+            .filter(|draft| !draft.volumes.claims.is_disjoint(group))
         {
             draft.volumes.claims.extend(common.cloned());
         }
     }
-}
-
-fn shell_words<'a>(words: impl IntoIterator<Item = &'a String>) -> String {
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./:=@".contains(character);
-    let quoted = words.into_iter().map(|word| {
-        if word.chars().all(is_plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', "'\\''"))
-        }
-    });
-    quoted.collect::<Vec<_>>().join(" ")
+    groups
 }

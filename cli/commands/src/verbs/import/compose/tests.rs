@@ -1,6 +1,7 @@
 //! The input has the form that Docker Compose 5.5 prints.
 #![expect(clippy::disallowed_methods, reason = "the import reads real files")]
 
+use super::mounts::Source;
 use super::project::{Converted, Input, convert};
 use bosun_proto::Object;
 use serde_json::{Value, json};
@@ -9,6 +10,21 @@ use std::path::Path;
 
 const CONTAINER: &str = "/spec/template/spec/containers/0";
 
+/// What Docker says of an image. The name of a built one tells its content.
+fn image(name: &str) -> Value {
+    let check = json!({"Test": ["CMD", "of-image"], "Interval": 2_000_000_000});
+    match name {
+        "absent" => Value::Null,
+        "checked" => {
+            json!({"Id": "1", "RepoDigests": ["d"], "Config": {"Healthcheck": check, "Volumes": {"/v": {}}}})
+        }
+        "x" | "y" => json!({"Id": "1", "RepoDigests": ["d"]}),
+        _ => {
+            json!({"Id": name, "RepoDigests": ["d"], "RootFS": name.contains("new"), "Config": {"Labels": {"service": name}}})
+        }
+    }
+}
+
 fn import_in(directory: &Path, project: &str) -> Converted {
     let text = project.replace("DIR", &directory.to_string_lossy());
     let json = bosun_yaml::documents(&text).unwrap()[0]
@@ -16,11 +32,11 @@ fn import_in(directory: &Path, project: &str) -> Converted {
         .to_string()
         .into_bytes();
     let input = Input {
-        json,
+        config: json,
         directory: directory.to_owned(),
-        compose: vec!["compose".to_owned()],
+        ..Input::default()
     };
-    let converted = convert(input, None).unwrap();
+    let converted = convert(&input, image).unwrap();
     for object in &converted.objects {
         assert_eq!(Object::from_json(object.clone()).unwrap().1, [""; 0], "{object}");
     }
@@ -76,9 +92,9 @@ fn keys_keep_their_meaning() {
         ("entrypoint: [], command: [a]", "/command", json!(["a"])),
         ("entrypoint: [a], command: [b]", "/command", json!(["a"])),
         (
-            "environment: {A: '', B_FILE: x}",
+            "environment: {A: a, TZ: ''}",
             "/env/0",
-            json!({"name": "A", "value": ""}),
+            json!({"name": "TZ", "value": ""}),
         ),
         (
             "user: 'root:5'",
@@ -140,7 +156,7 @@ fn health_checks_become_probes() {
             json!(1),
         ),
         (
-            "healthcheck: {test: [CMD, a], interval: 10s}",
+            "healthcheck: {test: [CMD, a], interval: 1s}",
             "/startupProbe",
             Value::Null,
         ),
@@ -162,10 +178,13 @@ fn health_checks_become_probes() {
 #[test]
 fn settings_without_an_effect_get_a_warning() {
     for (keys, expected) in [
-        ("healthcheck: {interval: 5s}", "healthcheck.interval is left out"),
+        (
+            "healthcheck: {interval: 5s}",
+            "a (healthcheck.interval): left out",
+        ),
         (
             "sysctls: {net.ipv4.ip_forward: '1'}",
-            "do not set the sysctl net.ipv4.ip_forward",
+            "(net.ipv4.ip_forward): nodes do not set",
         ),
     ] {
         let warnings = import(&format!("a: {{image: x, {keys}}}")).warnings;
@@ -182,36 +201,28 @@ fn settings_without_an_effect_get_a_warning() {
 fn nothing_is_dropped_in_silence() {
     let socket = "volumes: [{type: bind, source: /var/run/docker.sock, target: /s}]";
     for (keys, is_error, expected) in [
-        ("brand_new: 1", false, "brand_new is left out"),
+        ("brand_new: 1", false, "(brand_new): left out"),
         (
             "deploy: {resources: {limits: {pids: 4}}}",
             false,
-            "deploy.resources.limits.pids is left out",
+            "(deploy.resources.limits.pids): left out",
         ),
-        ("labels: {a: b}", false, "Ingress"),
-        ("environment: {A: null}", false, "A has no value"),
+        ("labels: {a: b}", false, "x-bosun.domain"),
+        ("environment: {A: null}", false, "(A): the variable has no value"),
         (
             "ports: [{host_ip: 127.0.0.1, target: 2, published: '1'}]",
             false,
-            "port-forward deployment/a 1:2",
+            "(127.0.0.1:1): not published",
         ),
-        ("ports: [{target: 2}]", false, "port 2 is not published"),
-        ("restart: 'no'", false, "make it a Job"),
+        ("ports: [{target: 2}]", false, "(port 2): not published"),
+        ("x-bosun: {shedule: a}", true, "x-bosun.shedule is unknown"),
+        ("x-bosun: {domain: a.example}", true, "needs a port"),
+        ("x-bosun: {parameters: [A]}", true, "not in its environment"),
         ("tmpfs: ['/t:noexec']", false, "noexec"),
-        (
-            "volumes: [{type: volume, target: /t}]",
-            false,
-            "give the volume a name",
-        ),
         (
             "volumes: [{type: bind, source: /proc, target: /t}]",
             false,
             "hostPath",
-        ),
-        (
-            "networks: {one: null}}, b: {image: x, networks: {two: null}",
-            false,
-            "apart from b",
         ),
         (socket, true, "docker.sock cannot be mounted"),
         ("user: www-data", true, "needs a number"),
@@ -232,51 +243,173 @@ fn nothing_is_dropped_in_silence() {
         } else {
             &converted.warnings
         };
-        let is_said =
-            matches!(&said[..], [only] if only.starts_with("service a: ") && only.contains(expected));
+        let is_said = matches!(&said[..], [only] if only.starts_with(if is_error { "service a: " } else { "a (" }) && only.contains(expected));
         assert!(is_said, "{keys}: {said:?}");
     }
 }
 
 #[test]
-fn a_credential_in_a_command_gets_a_warning() {
-    for (command, is_warned) in [
-        ("[redis-server, --requirepass, word]", true),
-        ("[sh, -c, 'serve --api-token=word']", true),
-        ("[sh, -c, 'redis-server --requirepass \"$$WORD\"']", false),
-        ("[serve, --tls-key, /run/key]", false),
-        ("[serve, --no-password, --port, '80']", false),
-        ("[echo, password, word]", false),
+fn only_secrets_have_values_that_may_be_passwords() {
+    for keys in [
+        "environment: {ANY_NAME: MARKER}",
+        "environment: {A: MARKER}, command: [serve, -pMARKER]",
+        "environment: {A: MARKER}, healthcheck: {test: [CMD, ping, -pMARKER]}",
+        "command: [redis-server, --requirepass, MARKER]",
+        "command: [sh, -c, 'serve --api-token=MARKER']",
+        "entrypoint: [serve, 'postgres://u:MARKER@db']",
     ] {
-        let warnings = import(&format!("a: {{image: x, command: {command}}}")).warnings;
-        let found = warnings.iter().any(|warning| warning.contains("is in no Secret"));
-        assert_eq!(found, is_warned, "{command}: {warnings:?}");
+        let objects = import(&format!("a: {{image: x, {keys}}}")).objects;
+        let with_marker = objects
+            .iter()
+            .filter(|object| object.to_string().contains("MARKER"));
+        assert_eq!(
+            with_marker.map(|object| &object["kind"]).collect::<Vec<_>>(),
+            ["Secret"],
+            "{keys}"
+        );
+    }
+    for words in [
+        json!(["serve", "--tls-key", "/run/key"]),
+        json!(["serve", "--no-password", "--port", "80"]),
+    ] {
+        check_container(&format!("command: {words}"), "/args", &words);
+    }
+    check_container(
+        "environment: {A: a, DAY: b}, x-bosun: {parameters: [DAY]}",
+        "/env",
+        &json!([{"name": "DAY", "value": "b"}]),
+    );
+}
+
+#[test]
+fn each_kind_of_warning_is_told_once_and_the_worst_first() {
+    let services: Vec<String> = (0..20)
+        .map(|number| format!("s{number}: {{image: checked, environment: {{A: null}}}}"))
+        .collect();
+    let warnings = import(&services.join(", ")).warnings;
+    assert!(
+        matches!(&warnings[..], [data, detail] if data.contains("are lost") && detail.contains("and 12 more")),
+        "{warnings:?}"
+    );
+}
+
+#[test]
+fn the_file_chooses_the_workload() {
+    let restart = format!("{CONTAINER}/restartPolicy");
+    let writer =
+        "volumes: [{type: volume, target: /t}], scale: 2, deploy: {update_config: {order: start-first}}";
+    for (keys, object, pointer, expected) in [
+        ("image: x", "Deployment", restart.as_str(), json!("OnFailure")),
+        (
+            "image: x, restart: unless-stopped",
+            "Deployment",
+            &restart,
+            Value::Null,
+        ),
+        ("image: x", "Deployment", "/spec/strategy/type", json!("Recreate")),
+        (
+            &format!("image: x, {writer}"),
+            "Deployment",
+            "/spec/replicas",
+            json!(2),
+        ),
+        (
+            &format!("image: x, {writer}"),
+            "Deployment",
+            "/spec/strategy/rollingUpdate/maxUnavailable",
+            json!(0),
+        ),
+        (
+            &format!("image: x, {writer}"),
+            "Deployment",
+            "/metadata/annotations/bosun.dev~1shared-files",
+            json!("true"),
+        ),
+        (
+            &format!("image: x, {writer}"),
+            "PersistentVolumeClaim",
+            "/metadata/name",
+            json!("a-t"),
+        ),
+        (
+            "image: checked",
+            "Deployment",
+            &format!("{CONTAINER}/readinessProbe/periodSeconds"),
+            json!(2),
+        ),
+        (
+            "image: checked, healthcheck: {test: [NONE]}",
+            "Deployment",
+            &format!("{CONTAINER}/readinessProbe"),
+            Value::Null,
+        ),
+        (
+            "image: x, x-bosun: {schedule: '@daily'}",
+            "CronJob/a",
+            "/spec/jobTemplate/spec/backoffLimit",
+            json!(0),
+        ),
+        (
+            "image: x, x-bosun: {schedule: '@daily'}",
+            "Service",
+            "/kind",
+            Value::Null,
+        ),
+        (
+            "image: x, expose: ['80'], x-bosun: {domain: a.example}",
+            "Ingress",
+            "/spec/rules/0/host",
+            json!("a.example"),
+        ),
+        (
+            "image: x, container_name: own, healthcheck: {test: [CMD, ping, own]}",
+            "Deployment",
+            "/spec/template/spec/hostAliases/0/hostnames",
+            json!(["own"]),
+        ),
+        (
+            "image: x, networks: {one: null}}, b: {image: x, networks: {one: null}",
+            "NetworkPolicy",
+            "/kind",
+            Value::Null,
+        ),
+        (
+            "image: x, networks: {one: null}}, b: {image: x, networks: {two: null}",
+            "NetworkPolicy/a",
+            "/spec/ingress/0/from/0/podSelector/matchExpressions/0/values",
+            json!(["b"]),
+        ),
+        (
+            "image: x, network_mode: none",
+            "NetworkPolicy/a",
+            "/spec/policyTypes",
+            json!(["Ingress", "Egress"]),
+        ),
+    ] {
+        assert_eq!(
+            field(&import(&format!("a: {{{keys}}}")), object, pointer),
+            expected,
+            "{keys}"
+        );
     }
 }
 
 #[test]
-fn credentials_go_into_a_secret() {
-    for (name, value, is_secret) in [
-        ("DB_PASSWORD", "a", true),
-        ("apiKey", "a", true),
-        ("REDISCLI_AUTH", "a", true),
-        ("AUTH_URL", "a", false),
-        ("URL", "postgres://u:p@db/x", true),
-        ("URL", "host=db Password=a", true),
-        ("URL", "postgres://u@db:1/x", false),
-        ("PEM", "-----BEGIN PRIVATE KEY-----", true),
-        ("DB_PASSWORD_FILE", "/run/a", false),
-        ("KEYCLOAK_HOST", "a", false),
-    ] {
-        let converted = import(&format!("a: {{image: x, environment: {{{name}: '{value}'}}}}"));
-        let stored = field(&converted, "Secret/a-env", &format!("/stringData/{name}"));
-        let has_plain = !field(&converted, "Deployment", &format!("{CONTAINER}/env")).is_null();
-        assert_eq!(
-            (stored == value, has_plain),
-            (is_secret, !is_secret),
-            "{name}={value}"
-        );
-    }
+fn a_template_changes_exactly_with_its_content() {
+    let template = |keys: &str| {
+        field(
+            &import(&format!("a: {{{keys}}}")),
+            "Deployment/a",
+            "/spec/template",
+        )
+    };
+    let first = template("build: {}, environment: {A: a}");
+    assert_ne!(first, template("build: {}, environment: {A: b}"));
+    assert_ne!(first, template("build: {}, image: new, environment: {A: a}"));
+    assert_eq!(
+        first,
+        template("image: shop-b, environment: {A: a}}, b: {build: {}")
+    );
 }
 
 #[test]
@@ -321,7 +454,6 @@ fn services_come_in_order_and_keep_their_names() {
         ports,
         json!([{"name": "tcp-8080", "port": 8080, "targetPort": 80}])
     );
-    assert!(converted.notes[0].contains("compose build\n  docker save shop-app | bosun image load -"));
     assert_eq!(services("x").objects, converted.objects);
     assert_ne!(field(&services("y"), "Job", "/metadata/name"), job);
 }
@@ -342,7 +474,7 @@ fn a_writer_never_runs_twice_and_connected_claims_share_a_node() {
     ));
     for (name, expected) in [
         ("a", "Recreate null one two"),
-        ("b", "null 2 two"),
+        ("b", "RollingUpdate 2 two"),
         ("d", "Recreate null own"),
     ] {
         let spec = field(&converted, &format!("Deployment/{name}"), "/spec");
@@ -362,13 +494,13 @@ fn a_writer_never_runs_twice_and_connected_claims_share_a_node() {
 }
 
 #[test]
-fn files_become_objects_and_directories_get_commands() {
+fn configuration_becomes_secrets_and_data_goes_into_a_claim() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     std::fs::create_dir_all(path("my site/inner")).unwrap();
     let files: [(&str, &[u8]); 5] = [
         ("run.sh", b"echo $$"),
-        ("db.ini", b"[db]\npassword = a"),
+        ("nginx.conf", b"resolver 127.0.0.11;"),
         ("logo", b"\xff"),
         ("my site/inner/page", b""),
         ("large", &vec![0; (512 << 10) + 1]),
@@ -377,37 +509,54 @@ fn files_become_objects_and_directories_get_commands() {
         std::fs::write(path(name), bytes).unwrap();
     }
     std::fs::set_permissions(path("run.sh"), std::fs::Permissions::from_mode(0o700)).unwrap();
-    let mounts = ["run.sh", "db.ini", "logo", "large", "my site", "my site/inner"]
-        .map(|name| format!("{{type: bind, source: 'DIR/{name}', target: '/{name}', read_only: true}}"));
-    let project = format!(
-        "services: {{a: {{image: x, user: '7', volumes: [{}]}}}}",
-        mounts.join(", ")
-    );
-    let converted = import_in(directory.path(), &project);
-    for (object, pointer, expected) in [
-        ("ConfigMap/run-sh", "/data/run.sh", json!("echo $$")),
-        ("Secret/db-ini", "/stringData/db.ini", json!("[db]\npassword = a")),
-        ("ConfigMap/logo", "/binaryData/logo", json!("/w==")),
+    let mount = |name: &str, read_only: bool| {
+        format!("{{type: bind, source: 'DIR/{name}', target: '/{name}', read_only: {read_only}}}")
+    };
+    let with = |own: &str, other: &str| {
+        import_in(
+            directory.path(),
+            &format!(
+                "name: shop\nservices: {{a: {{image: x, volumes: [{own}]}}, b: {{image: x, volumes: [{other}]}}}}"
+            ),
+        )
+    };
+    let items = "/spec/template/spec/volumes/0/secret/items/0";
+    for (name, object, pointer, expected) in [
+        ("run.sh", "Secret", "/stringData/0-run.sh", json!("echo $$")),
+        ("run.sh", "Deployment/a", &format!("{items}/mode"), json!(0o755)),
+        ("logo", "Secret", "/data/0-logo", json!("/w==")),
         (
-            "Deployment",
-            "/spec/template/spec/volumes/0/configMap/defaultMode",
-            json!(0o755),
+            "my site",
+            "Deployment/a",
+            &format!("{items}/path"),
+            json!("inner/page"),
         ),
+        ("my site", "PersistentVolumeClaim", "/kind", Value::Null),
         (
-            "Deployment",
+            "large",
+            "Deployment/a",
             "/metadata/annotations/bosun.dev~1depends-on",
             json!("pvc/files"),
         ),
     ] {
-        assert_eq!(field(&converted, object, pointer), expected, "{object}");
+        assert_eq!(
+            field(&with(&mount(name, true), ""), object, pointer),
+            expected,
+            "{name}"
+        );
     }
-    let root = directory.path().display();
+    assert!(with(&mount("nginx.conf", true), "").warnings[0].contains("127.0.0.11"));
+    let written = with(&mount("my site", true), &mount("my site/inner", false));
+    let seeds: Vec<_> = written
+        .seeds
+        .iter()
+        .map(|((_, at), seed)| (at.as_str(), &seed.source))
+        .collect();
     assert_eq!(
-        converted.notes[1..4],
+        seeds,
         [
-            format!("  bosun cp {root}/large pvc/files:project/large --user=7"),
-            format!("  bosun cp '{root}/my site/.' 'pvc/files:project/my site' --user=7"),
-            "  bosun annotate pvc files bosun.dev/filled=true".to_owned(),
+            ("project/my site", &Source::Path(path("my site"))),
+            ("project/my site/inner", &Source::Path(path("my site/inner")))
         ]
     );
 }

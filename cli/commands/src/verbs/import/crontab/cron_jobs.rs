@@ -1,11 +1,13 @@
 //! Makes a CronJob of each entry of a crontab: its name, user, variables and command.
 
 use super::Options;
+use super::docker::Call;
 use super::line::{self, Dialect, Line};
 use super::machine::{self, Machine};
 use crate::verbs::command_pod::CommandPod;
 use crate::verbs::import::name_part;
-use anyhow::{Context as _, Result, ensure};
+use crate::verbs::import::variables::Variables;
+use anyhow::{Context as _, Result, anyhow, ensure};
 use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
 use bosun_core::kinds::cron_job::crontab::{LABEL, SOURCE_ANNOTATION};
@@ -16,7 +18,9 @@ use std::path::PathBuf;
 
 /// How long background processes may outlive their command: enough for a mail or an upload.
 pub(super) const BACKGROUND_SECONDS_DEFAULT: u32 = 3600;
-/// How much of the crontab's and the program's name is kept. With a number, they fit the 52 characters of a CronJob's name.
+/// Where a CronJob has its container.
+pub(super) const CONTAINER: &str = "/spec/jobTemplate/spec/template/spec/containers/0";
+/// How much of the crontab's and the program's name is kept. With a digest, they fit the 52 characters of a CronJob's name.
 const PREFIX_MAX: usize = 28;
 const PROGRAM_MAX: usize = 17;
 /// cron makes up for five minutes if it wakes late, and for nothing after it was off.
@@ -45,40 +49,28 @@ pub(super) struct Crontab {
 /// What became of a crontab, by line numbers.
 #[derive(Default)]
 pub(super) struct Converted {
-    pub(super) cron_jobs: Vec<(usize, Value)>,
+    /// Each is named after its program, and has the content of its Secret beside it.
+    pub(super) cron_jobs: Vec<(usize, Value, BTreeMap<String, String>)>,
     pub(super) warnings: Vec<(usize, String)>,
     pub(super) left_out: Vec<(usize, String)>,
 }
 
-/// Converts crontabs, and gives no name twice.
+/// Converts crontabs.
 pub(super) struct Converter<'a> {
-    options: &'a Options,
-    machine: &'a Machine,
-    zone: &'a str,
+    pub(super) options: &'a Options,
+    pub(super) machine: &'a Machine,
+    pub(super) zone: &'a str,
     /// The only node that runs the commands.
-    node: Option<&'a str>,
-    /// The names that were given, each with the last number that was put behind it.
-    names: BTreeMap<String, usize>,
+    pub(super) node: Option<&'a str>,
+    /// The one that the user has named.
+    pub(super) namespace: Option<&'a str>,
+    /// How a command of this machine calls Bosun.
+    pub(super) program: Vec<String>,
 }
 
-impl<'a> Converter<'a> {
-    pub(super) fn new(
-        options: &'a Options,
-        machine: &'a Machine,
-        zone: &'a str,
-        node: Option<&'a str>,
-    ) -> Self {
-        Self {
-            options,
-            machine,
-            zone,
-            node,
-            names: BTreeMap::new(),
-        }
-    }
-
+impl Converter<'_> {
     /// Converts each line that can be kept.
-    pub(super) fn convert(&mut self, crontab: &Crontab) -> Converted {
+    pub(super) fn convert(&self, crontab: &Crontab) -> Converted {
         let mut converted = Converted::default();
         let mut variables = self.machine.variables.clone();
         for (number, line) in (1..).zip(&crontab.lines) {
@@ -104,7 +96,7 @@ impl<'a> Converter<'a> {
                         .warnings
                         .extend(warnings.into_iter().map(|text| (number, text)));
                     match self.cron_job(crontab, schedule, rest, &variables) {
-                        Ok(cron_job) => converted.cron_jobs.push((number, cron_job)),
+                        Ok((cron_job, secret)) => converted.cron_jobs.push((number, cron_job, secret)),
                         Err(error) => converted.left_out.push((number, format!("{error:#}"))),
                     }
                 }
@@ -137,12 +129,12 @@ impl<'a> Converter<'a> {
     }
 
     fn cron_job(
-        &mut self,
+        &self,
         crontab: &Crontab,
         schedule: &str,
         rest: &str,
         variables: &BTreeMap<String, String>,
-    ) -> Result<Value> {
+    ) -> Result<(Value, BTreeMap<String, String>)> {
         let (user, text) = crontab
             .owner
             .as_deref()
@@ -169,10 +161,11 @@ impl<'a> Converter<'a> {
             })?;
             annotations["bosun.dev/jitter"] = json!(format!("{minutes}m"));
         }
+        let (program, command) = self.without_docker(&command, schedule, zone)?;
         let words = shell_words(&variables["SHELL"], &command, &input);
-        let job = self.job_spec(user, &words, variables.clone())?;
+        let (job, secret) = self.job_spec(user, &words, variables.clone())?;
         let prefix = prefix(&crontab.name);
-        let name = self.unused_name(&format!("{prefix}-{}", program_name(&command)));
+        let name = format!("{prefix}-{program}");
         let mut cron_job = json!({
             "apiVersion": "batch/v1",
             "kind": "CronJob",
@@ -191,7 +184,28 @@ impl<'a> Converter<'a> {
         if self.machine.dialect == Dialect::Busybox {
             cron_job["spec"]["concurrencyPolicy"] = json!("Forbid");
         }
-        Ok(cron_job)
+        Ok((cron_job, secret))
+    }
+
+    /// The name of the command's program, and the command with `bosun exec` in place of Docker's.
+    fn without_docker(&self, command: &str, schedule: &str, zone: &str) -> Result<(String, String)> {
+        let Some(call) = Call::find(command) else {
+            return Ok((program_name(command), command.to_owned()));
+        };
+        let program = program_name(call.rest);
+        let service = call.as_service(&program, schedule, zone);
+        ensure!(
+            call.is_exec,
+            "it runs in a service; add this to the services of the Compose file, and run `bosun deploy`:{service}"
+        );
+        let through = match self.options.image {
+            Some(_) => Err(anyhow!(
+                "it calls Docker, which the image lacks; import it without --image"
+            )),
+            None => call.through(&self.program, self.namespace),
+        };
+        let command = through.map_err(|why| anyhow!("{why}. If a new container will do, add this to the services of the Compose file instead:{service}"))?;
+        Ok((program, command))
     }
 
     fn job_spec(
@@ -199,7 +213,7 @@ impl<'a> Converter<'a> {
         user_name: &str,
         words: &[String],
         mut variables: BTreeMap<String, String>,
-    ) -> Result<Value> {
+    ) -> Result<(Value, BTreeMap<String, String>)> {
         let user = self.machine.user(user_name)?;
         variables.insert("LOGNAME".to_owned(), user_name.to_owned());
         variables
@@ -220,11 +234,18 @@ impl<'a> Converter<'a> {
             image: self.options.image.clone(),
             node: self.node.map(str::to_owned),
             workdir,
-            env: variables.into_iter().collect(),
             ..CommandPod::default()
         };
         let mut job = pod.job_spec(words)?;
         let spec = &mut job["template"]["spec"];
+        let mut env = Variables::default();
+        // The programs of an image are on its own PATH.
+        for (name, value) in variables.iter().filter(|(name, _)| is_on_host || *name != "PATH") {
+            env.add(name, value);
+        }
+        let values: Vec<String> = env.secret.values().cloned().collect();
+        spec["containers"][0]["command"] = json!(env.hide(words, &values));
+        spec["containers"][0]["env"] = json!(env.plain);
         spec["securityContext"] = json!({"runAsUser": user.uid, "runAsGroup": user.gid});
         if !user.groups.is_empty() {
             spec["securityContext"]["supplementalGroups"] = json!(user.groups);
@@ -233,18 +254,7 @@ impl<'a> Converter<'a> {
             // Commands such as logrotate send signals to other processes of the machine.
             spec["hostPID"] = json!(true);
         }
-        Ok(job)
-    }
-
-    fn unused_name(&mut self, wanted: &str) -> String {
-        let (mut name, mut number) = (wanted.to_owned(), self.names.get(wanted).copied().unwrap_or(1));
-        while self.names.contains_key(&name) {
-            number += 1;
-            name = format!("{wanted}-{number}");
-        }
-        self.names
-            .extend([(name.clone(), 1), (wanted.to_owned(), number)]);
-        name
+        Ok((job, env.secret))
     }
 }
 
@@ -290,7 +300,7 @@ fn program_name(command: &str) -> String {
 }
 
 /// The name of a crontab, within [`PREFIX_MAX`]. A digest keeps shortened names apart.
-fn prefix(name: &str) -> String {
+pub(super) fn prefix(name: &str) -> String {
     let mut prefix = name_part(name, usize::MAX).unwrap_or_else(|| "cron".to_owned());
     if prefix.len() > PREFIX_MAX {
         let [first, second, third, ..] = bosun_identity::sha256(name.as_bytes());
@@ -298,30 +308,4 @@ fn prefix(name: &str) -> String {
         prefix.replace_range(PREFIX_MAX - digest.len().., &digest);
     }
     prefix
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Otherwise the time would grow with the square of the number of equal lines.
-    #[test]
-    fn the_search_for_a_name_tries_no_number_twice() {
-        let options = Options {
-            files: Vec::new(),
-            system: false,
-            user: None,
-            time_zone: None,
-            node: None,
-            any_node: false,
-            image: None,
-            name: None,
-        };
-        let machine = Machine::read();
-        let mut converter = Converter::new(&options, &machine, "UTC", None);
-        assert_eq!(converter.unused_name("a"), "a");
-        assert_eq!(converter.unused_name("a"), "a-2");
-        converter.names.remove("a-2");
-        assert_eq!(converter.unused_name("a"), "a-3");
-    }
 }

@@ -257,3 +257,11 @@ fn shell_output(script: &str) -> Option<String> {
         .success()
         .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
+
+/// The path of this program, which the PATH of cron may lack.
+pub(super) fn own_program() -> Result<String> {
+    Ok(std::env::current_exe()
+        .context("cannot find this program")?
+        .display()
+        .to_string())
+}

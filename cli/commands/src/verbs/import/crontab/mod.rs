@@ -1,14 +1,17 @@
 //! Owns `bosun import crontab`: prints CronJobs that do what cron would do.
 //!
 //! [`line`](mod@line) and [`schedule`] parse, and [`cron_jobs`] converts. Only [`machine`] reads files and asks for users, and
-//! only [`own_node`] asks a cluster.
+//! only [`cluster`] asks a cluster.
 
+mod cluster;
 mod cron_jobs;
+mod docker;
 mod line;
 mod machine;
-mod own_node;
+mod names;
 mod schedule;
 
+use super::compose::digest;
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
 use crate::host_names::hostname;
@@ -16,12 +19,15 @@ use crate::output::terminal::print_bytes;
 use crate::output::yaml;
 use anyhow::{Context as _, Result, bail};
 use bosun_core::cron::TimeZones;
+use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
+use bosun_core::kinds::cron_job::crontab::{LABEL, SOURCE_ANNOTATION};
 use bosun_proto::pod_runtime::BACKGROUND_SECONDS;
 use clap::Args as ClapArgs;
-use cron_jobs::{BACKGROUND_SECONDS_DEFAULT, Converter, Crontab};
+use cron_jobs::{BACKGROUND_SECONDS_DEFAULT, CONTAINER, Converted, Converter, Crontab};
 use line::Line;
 use machine::Machine;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, ClapArgs)]
@@ -67,7 +73,7 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
         .find(Some(&zone))
         .context("name another --time-zone")?;
     let node = if options.uses_own_node() {
-        Some(own_node::find(context).await?)
+        Some(cluster::find(context).await?)
     } else {
         options.node.clone()
     };
@@ -79,18 +85,35 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
             terminal.note("A pipe counts as its user's one crontab. For a second one, add --name, or it may replace the first.");
         }
     }
-    let mut converter = Converter::new(options, &machine, &zone, node.as_deref());
-    let (mut printed, mut is_complete) = (0, true);
+    let server = context
+        .global
+        .server
+        .as_ref()
+        .or(context.environment.server.as_ref());
+    let mut program = vec![machine::own_program()?];
+    program.extend(server.map(|server| format!("--server={server}")));
+    program.extend(
+        context
+            .global
+            .context
+            .as_ref()
+            .map(|name| format!("--context={name}")),
+    );
+    let namespace = context.global.namespace.as_deref();
+    let converter = Converter {
+        options,
+        machine: &machine,
+        zone: &zone,
+        node: node.as_deref(),
+        namespace,
+        program,
+    };
+    let stored = cluster::imported(context).await;
+    let (mut printed, mut is_complete, mut taken) = (0, true, BTreeSet::new());
     for crontab in &crontabs {
-        let (source, converted) = (&crontab.source, converter.convert(crontab));
+        let (source, mut converted) = (&crontab.source, converter.convert(crontab));
         let count = converted.cron_jobs.len();
-        for (number, mut cron_job) in converted.cron_jobs {
-            if let Some(namespace) = &context.global.namespace {
-                cron_job["metadata"]["namespace"] = json!(namespace);
-            }
-            let (source, text) = (source.escape_debug(), yaml::write(&cron_job));
-            print_bytes(format!("---\n# {source}, line {number}\n{text}").as_bytes())?;
-        }
+        print(context, crontab, &mut converted, &stored, &mut taken)?;
         for (number, warning) in &converted.warnings {
             terminal.warning(&format!("{source}, line {number}: {warning}"));
         }
@@ -118,6 +141,66 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
     }
     if printed == 0 {
         bail!("nothing to import: no line has a schedule and a command");
+    }
+    Ok(())
+}
+
+/// Names and prints the CronJobs of a crontab, with their Secrets. `stored` are the imported CronJobs of the cluster.
+fn print(
+    context: &CommandContext,
+    crontab: &Crontab,
+    converted: &mut Converted,
+    stored: &[Value],
+    taken: &mut BTreeSet<String>,
+) -> Result<()> {
+    let print_object = |mut object: Value, remark: &str| {
+        if let Some(namespace) = &context.global.namespace {
+            object["metadata"]["namespace"] = json!(namespace);
+        }
+        print_bytes(
+            format!(
+                "---\n# {}, {remark}\n{}",
+                crontab.source.escape_debug(),
+                yaml::write(&object)
+            )
+            .as_bytes(),
+        )
+    };
+    let prefix = cron_jobs::prefix(&crontab.name);
+    let is_own = |old: &&Value| {
+        old["metadata"]["labels"][LABEL] == prefix.as_str()
+            && old["metadata"]["annotations"][SOURCE_ANNOTATION] == crontab.origin.as_str()
+    };
+    let stored: Vec<Value> = stored.iter().filter(is_own).cloned().collect();
+    let mut cron_jobs: Vec<&mut Value> = converted
+        .cron_jobs
+        .iter_mut()
+        .map(|(_, cron_job, _)| cron_job)
+        .collect();
+    let gone = names::assign(&mut cron_jobs, &stored, taken);
+    for (number, mut cron_job, secret) in converted.cron_jobs.drain(..) {
+        if !secret.is_empty() {
+            // The digest keeps the import of another crontab from overwriting it.
+            let name = format!("{}-{}", names::name_of(&cron_job), digest(&json!(crontab.origin)));
+            cron_job
+                .pointer_mut(CONTAINER)
+                .context("a CronJob has no container")?["envFrom"] = json!([{"secretRef": {"name": name}}]);
+            let metadata = json!({"name": name, "labels": {LABEL: prefix}});
+            print_object(
+                json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": secret}),
+                &format!("line {number}"),
+            )?;
+        }
+        print_object(cron_job, &format!("line {number}"))?;
+    }
+    for old in gone.into_iter().filter(|old| old["spec"]["suspend"] != true) {
+        let name = names::name_of(old);
+        context.terminal.warning(&format!("no line matches cronjob/{name} any more, so these manifests suspend it; `bosun delete cronjob {name}` removes it"));
+        let metadata = json!({"name": name, "labels": {LABEL: prefix}, "annotations": {SOURCE_ANNOTATION: crontab.origin, SCHEDULE_RULES_ANNOTATION: "cron"}});
+        let mut suspended =
+            json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": old["spec"]});
+        suspended["spec"]["suspend"] = json!(true);
+        print_object(suspended, "a line that is gone")?;
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Finds the node that this machine is. The commands of a crontab work on this machine's files, so they have to run there.
+//! What the import asks a cluster: the CronJobs of earlier imports, and the node that this machine is. The commands of a crontab work on
+//! this machine's files, so they have to run there.
 
 use super::machine::Identity;
 use crate::command_context::CommandContext;
@@ -6,8 +7,11 @@ use crate::failure::render;
 use crate::options::ClusterUse;
 use anyhow::{Result, bail, ensure};
 use bosun_client::{Query, RetryTimeout};
+use bosun_core::kinds::cron_job::crontab::LABEL;
+use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::Node;
-use bosun_proto::{Kind, Resource as _};
+use bosun_proto::{Object, Resource};
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +22,7 @@ const LIST_TIMEOUT: RetryTimeout = RetryTimeout(Duration::from_secs(5));
 /// Fails if the cluster has no such node.
 pub(super) async fn find(context: &CommandContext) -> Result<String> {
     let identity = Identity::read();
-    match list_nodes(context.clone()).await {
+    match list(context.clone(), "").await {
         Ok(nodes) => choose(&identity, &nodes),
         Err(error) => {
             context.terminal.warning(&format!(
@@ -32,11 +36,28 @@ pub(super) async fn find(context: &CommandContext) -> Result<String> {
     }
 }
 
-async fn list_nodes(mut context: CommandContext) -> Result<Vec<Arc<Node>>> {
+/// The CronJobs of earlier imports.
+pub(super) async fn imported(context: &CommandContext) -> Vec<Value> {
+    let found = list::<CronJob>(context.clone(), LABEL).await.inspect_err(|error| {
+        context.terminal.note(&format!(
+            "cannot look up earlier imports: {}. If there is one, apply with --prune -l {LABEL}=NAME, or a job may run under two names",
+            render(error)
+        ));
+    });
+    found
+        .unwrap_or_default()
+        .into_iter()
+        .map(|cron_job| Object::CronJob(cron_job).to_json())
+        .collect()
+}
+
+async fn list<R: Resource>(mut context: CommandContext, labels: &str) -> Result<Vec<Arc<R>>> {
     context.choose_cluster(ClusterUse::Read).await?;
     ensure!(context.has_cluster().await, "no cluster was found");
     let client = context.client()?.with_retry_timeout(LIST_TIMEOUT);
-    Ok(client.list_as(Query::new(Kind::Node, "")).await?)
+    Ok(client
+        .list_as(Query::new(R::KIND, context.namespace_of(R::KIND)).labels(labels))
+        .await?)
 }
 
 /// No single fact identifies a machine. Clones share the machine id, containers share the boot id, and hostnames may repeat.

@@ -314,31 +314,48 @@ fn lines_that_call_docker_go_to_the_deployed_service() {
     ] {
         let manifests = import(
             "-n shop",
-            format!("@daily cd /srv && {line} pg_dump 'a b' | gzip >x"),
+            format!("@daily cd /shop && {line} pg_dump 'a b' | gzip >x"),
         )
         .succeeded();
         let found = fields(&manifests, command).remove(0);
         let found = found.as_str().unwrap();
         assert!(
-            found.starts_with("cd /srv && /")
-                && found.ends_with(" exec -i -n shop deployment/db -- pg_dump 'a b' | gzip >x"),
+            found.starts_with("cd /shop && /")
+                && found.ends_with(" -n shop exec -i deployment/db -- pg_dump 'a b' | gzip >x"),
             "{found}"
         );
         assert_eq!(fields(&manifests, "/metadata/name"), ["tab-pg-dump"]);
     }
+    for line in [
+        "test -e a && docker compose run web a",
+        "docker compose run web a >dump",
+    ] {
+        let manifests = import("-n shop", format!("@daily {line}")).succeeded();
+        assert!(
+            manifests.contains("-n shop run -i --from deployment/web -- a"),
+            "{manifests}"
+        );
+    }
+    for line in [
+        "docker compose -p blog exec",
+        "cd /srv/blog; docker compose exec",
+        "docker compose -f /blog/a.yml exec",
+        "docker exec",
+    ] {
+        import("-n shop", format!("@daily {line} db a")).refused(&["left out", "-p "]);
+    }
+    assert!(
+        import("", "@daily docker compose restart")
+            .stderr
+            .contains("Docker's containers")
+    );
     import("", "@daily docker compose exec db a").refused(&["add -n", "extends: db"]);
     import("-n shop", "@daily docker compose exec -u me db a").refused(&["nothing like -u", "user: me"]);
     import(
         "",
-        "@daily docker compose run --rm -e A=b web mail 'x > y' >>log 2>&1",
+        "@daily docker compose run --rm -e A=b web mail 'x > y' >>a.log 2>&1",
     )
-    .refused(&[
-        "web-mail:",
-        "extends: web",
-        "mail 'x > y'",
-        "A: b",
-        "without: >>log",
-    ]);
+    .refused(&["web-mail:", "extends: web", "mail 'x > y'", "A: b"]);
     assert_eq!(
         fields(&import("", "@daily docker run --rm a b").succeeded(), command),
         ["docker run --rm a b"]

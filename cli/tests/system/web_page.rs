@@ -225,6 +225,22 @@ fn workloads_and_claims_have_pages_with_manifest_command_and_changes() {
 }
 
 #[test]
+fn a_deployment_shows_its_output_and_a_running_job_can_be_stopped() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    cluster.apply(deployment("web", 1, "1"));
+    cluster.apply(job("hangs", &format!("trap 'exit 1' TERM; {WAIT}")));
+    let mut tab = overview(browser, &cluster);
+    tab.go("#/deployments/default/web")
+        .shows(&["Output of web-", "Memory"]);
+    tab.go("#/jobs/default/hangs")
+        .click("Stop")
+        .shows(&["Stop hangs?"])
+        .click("Stop");
+    cluster.wait("job/hangs", "condition=Failed");
+}
+
+#[test]
 fn a_service_shows_its_backends() {
     let browser = browser();
     let cluster = Cluster::with_pod();
@@ -256,7 +272,7 @@ fn a_job_that_cannot_be_scheduled_says_so_on_every_page() {
         let shown = tab.go(place).shows(&["Unschedulable"]).text();
         assert!(!shown.contains("Starting"), "{place}: {shown}");
     }
-    tab.shows(&["1 CronJob: 1 cannot start"]);
+    tab.shows(&["1 CronJob: 1 held up"]);
 }
 
 #[test]

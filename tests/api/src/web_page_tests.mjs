@@ -192,7 +192,7 @@ assert.equal(time('an annotation'), undefined);
 learnProblems([problem('nightly-3', 'Stuck', 'OverQuota'), problem('nightly-2', 'Waiting', 'Unschedulable')]);
 for (const stateOf of [jobState, deploymentState, statefulSetState, claimState])
   assert.deepEqual(stateOf(active), {level: 'warn', word: 'OverQuota', detail: 'why'});
-assert.equal(lastRuns([cronJob], [active]), '1 CronJob: 1 cannot start');
+assert.equal(lastRuns([cronJob], [active]), '1 CronJob: 1 held up');
 assert.equal(jobState(succeeded).word, 'Succeeded');
 learnProblems([]);
 assert.equal(jobState(active).word, 'Starting');

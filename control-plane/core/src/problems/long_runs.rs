@@ -61,7 +61,8 @@ pub(super) fn of(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Opt
     let message = format!("job {name} has run since {start}, {usual}{effect}");
     Some(Problem {
         detail: format!(
-            "`bosun delete job {name}` ends the run, and the annotation {EXPECTED_DURATION_ANNOTATION} sets how long runs may take"
+            "`bosun stop job/{name} -n {}` ends the run, and the annotation {EXPECTED_DURATION_ANNOTATION} sets how long runs may take",
+            found.metadata().namespace
         ),
         output: running_container(snapshot, found),
         ..Problem::new(Severity::Stuck, RUNS_TOO_LONG, &message, Some(since))

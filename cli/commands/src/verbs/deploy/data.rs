@@ -53,6 +53,11 @@ impl Deploy<'_> {
             }
         }
         if !copies.is_empty() && !self.args.force {
+            self.project.check_mounts(stored, |claim, path| {
+                copies
+                    .iter()
+                    .any(|copy| copy.claim == claim && (copy.path == path || copy.path.is_empty()))
+            })?;
             let containers = sources::running_containers();
             copies
                 .iter()

@@ -18,7 +18,7 @@ use super::shared_options::DryRun;
 use super::what_if;
 use crate::command_context::CommandContext;
 use crate::output::terminal::{print_line, print_lines};
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use bosun_client::{Client, Query};
 use bosun_proto::api::NodeLossRequest;
 use bosun_proto::{Key, Kind, Object};
@@ -53,7 +53,7 @@ pub struct Args {
     /// What a new volume does with the data that Docker has for it on this machine [default: refuse to start without it]
     #[arg(long, value_name = "WHAT")]
     docker_volumes: Option<DockerVolumes>,
-    /// Copy data although a running container may write to it
+    /// Copy data that a running container may write to, and let a renamed volume or directory start without its data
     #[arg(long)]
     force: bool,
     /// The image of the temporary pod that fills volumes
@@ -87,6 +87,12 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         compose
             .show(&["build"])
             .context("the images were not built, so nothing was deployed")?;
+    }
+    if let Some((_, image, _)) = definitions
+        .images()
+        .find(|(_, image, is_built)| args.no_build && *is_built && docker::inspect("image", image).is_none())
+    {
+        bail!("the image {image} has not been built; leave out --no-build");
     }
     let converted = &compose::convert(context.terminal, &input, |image| pull_missing(context, image))?;
     let services = compose.ask(&["--profile", "*", "config", "--services"]);

@@ -4,11 +4,12 @@ use crate::output::names::reference_to;
 use crate::verbs::apply::was_applied;
 use crate::verbs::import::compose::{PROJECT_LABEL, SERVICE_LABEL};
 use anyhow::{Result, bail};
+use bosun_core::kinds::service::ALIASES_ANNOTATION;
 use bosun_core::kinds::{controller_of, job};
 use bosun_proto::pod_runtime::IMAGE_CLASS;
 use bosun_proto::{Kind, Object};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the cluster shall have.
 pub(super) struct Project {
@@ -91,6 +92,32 @@ impl Project {
         Ok(())
     }
 
+    /// Refuses to give a service new storage in place of that with its data, as after a volume or a directory was renamed. `is_new` tells
+    /// whether no deploy has used a claim, or this path in it.
+    pub(super) fn check_mounts(&self, stored: &[Object], is_new: impl Fn(&str, &str) -> bool) -> Result<()> {
+        for (object, wanted) in stored
+            .iter()
+            .filter_map(|object| Some((object, self.wanted(object)?)))
+        {
+            let before = claim_mounts(&object.to_json());
+            for (at, (claim, path)) in claim_mounts(wanted)
+                .iter()
+                .filter(|(_, (claim, path))| is_new(claim, path))
+            {
+                if let Some((old_claim, old_path)) =
+                    before.get(at).filter(|old| (&old.0, &old.1) != (claim, path))
+                {
+                    bail!(
+                        "{} has its data for {at} in pvc/{old_claim}:{old_path}, but the file now names pvc/{claim}:{path}, so nothing was deployed; \
+                         keep the old name, or add --force to go on without that data, which stays for `bosun cp`",
+                        reference_to(object)
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// What a deploy has made, and the file no longer has. Claims, Secrets and images are not among it.
     pub(super) fn gone<'a>(&self, stored: &'a [Object]) -> Vec<&'a Object> {
         const KINDS: [Kind; 6] = [
@@ -129,7 +156,7 @@ impl Project {
     }
 
     /// Whether something that is gone has to go before the rest is applied, as after a service was renamed. Otherwise two databases
-    /// would run on one directory, or two Services would want one port.
+    /// would run on one directory, or two Services would want one port or name.
     pub(super) fn is_in_the_way(&self, gone: &Object, stored: &[Object]) -> bool {
         let json = gone.to_json();
         let written = if gone.kind() == Kind::Deployment {
@@ -143,7 +170,13 @@ impl Project {
             .iter()
             .filter(|wanted| wanted["kind"] == "Deployment")
             .filter(is_new);
-        new_services.any(|wanted| written_claims(wanted).iter().any(|claim| written.contains(claim)))
+        let mut aliases = self
+            .objects
+            .iter()
+            .filter_map(|wanted| wanted["metadata"]["annotations"][ALIASES_ANNOTATION].as_str())
+            .flat_map(|names| names.split(", "));
+        (gone.kind() == Kind::Service && aliases.any(|alias| alias == gone.metadata().name))
+            || new_services.any(|wanted| written_claims(wanted).iter().any(|claim| written.contains(claim)))
             || self
                 .objects
                 .iter()
@@ -238,6 +271,22 @@ fn claims(workload: &Value) -> Vec<String> {
     let volumes = items(&workload["spec"]["template"]["spec"]["volumes"]);
     volumes
         .filter_map(|volume| Some(volume["persistentVolumeClaim"]["claimName"].as_str()?.to_owned()))
+        .collect()
+}
+
+/// The claim and the path in it, by where the container has them.
+fn claim_mounts(workload: &Value) -> BTreeMap<String, (String, String)> {
+    let claims = claims(workload);
+    let text = |mount: &Value, field: &str| mount[field].as_str().unwrap_or_default().to_owned();
+    let mounts = items(&workload["spec"]["template"]["spec"]["containers"][0]["volumeMounts"])
+        .filter(|mount| claims.contains(&text(mount, "name")));
+    mounts
+        .map(|mount| {
+            (
+                text(mount, "mountPath"),
+                (text(mount, "name"), text(mount, "subPath")),
+            )
+        })
         .collect()
 }
 

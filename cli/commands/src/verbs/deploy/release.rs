@@ -4,7 +4,7 @@ use super::plan::is_same;
 use super::progress::{self, Progress};
 use super::{Deploy, list};
 use crate::failure::Advice;
-use crate::output::names::{reference, reference_to};
+use crate::output::names::reference_to;
 use crate::output::terminal::eprint_bytes;
 use crate::verbs::apply::{self, ToldWarnings};
 use crate::verbs::image;
@@ -44,12 +44,30 @@ const QUIET_START: Duration = Duration::from_secs(3);
 /// How much output a failure shows.
 const LAST_LINES: i64 = 20;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    DryRun,
+    Store,
+}
+
 impl Deploy<'_> {
     pub(super) async fn release(&self) -> Result<()> {
         let project = self.project;
         let stored = &list(self.client, &KINDS, &project.namespace).await?;
         project.check_owners(stored)?;
         let copies = self.plan_copies(stored)?;
+        // CronJobs come last, which is too late to find a mistake in a schedule.
+        if !self.lacks_namespace().await {
+            for cron_job in project
+                .objects
+                .iter()
+                .filter(|wanted| wanted["kind"] == "CronJob")
+            {
+                self.apply(cron_job, Mode::DryRun)
+                    .await
+                    .context("nothing was deployed")?;
+            }
+        }
         self.load_images(stored).await?;
         self.apply_all(|wanted| {
             wanted["kind"] == "PersistentVolumeClaim" && !stored.iter().any(|object| is_same(wanted, object))
@@ -155,40 +173,44 @@ impl Deploy<'_> {
     }
 
     async fn apply_all(&self, is_due: impl Fn(&Value) -> bool) -> Result<()> {
-        let dry_run = self.args.dry_run.on();
-        let is_all_new = dry_run && self.lacks_namespace().await;
+        let mode = if self.args.dry_run.on() {
+            Mode::DryRun
+        } else {
+            Mode::Store
+        };
+        let is_all_new = mode == Mode::DryRun && self.lacks_namespace().await;
         let mut told = ToldWarnings::default();
         for wanted in self.project.objects.iter().filter(|wanted| is_due(wanted)) {
-            let mut document = wanted.clone();
-            document["metadata"]["namespace"] = json!(self.project.namespace);
-            let key = Object::from_json(document.clone())?.0.key();
-            let name = reference(key.kind, &key.name);
-            let effect = if is_all_new {
-                Effect::Created
+            let name = reference_to(&Object::from_json(wanted.clone())?.0);
+            let (effect, warnings) = if is_all_new {
+                (Effect::Created, Vec::new())
             } else {
-                let request = ServerSideApply {
-                    document: &document,
-                    manager: apply::MANAGER,
-                    force: true,
-                    dry_run,
-                };
-                let applied = self
-                    .client
-                    .server_side_apply(&key, request)
-                    .await
-                    .with_context(|| format!("cannot apply {name}"))?;
-                if applied.effect != Effect::Unchanged {
-                    self.context.warn_all(&name, &told.news(applied.warnings));
-                }
-                applied.effect
+                self.apply(wanted, mode).await?
             };
             match effect {
                 Effect::Created => self.tell(&format!("{name} created"))?,
                 Effect::Changed => self.tell(&format!("{name} configured"))?,
-                Effect::Unchanged => {}
+                Effect::Unchanged => continue,
             }
+            self.context.warn_all(&name, &told.news(warnings));
         }
         Ok(())
+    }
+
+    /// Returns the effect, and the server's warnings.
+    async fn apply(&self, wanted: &Value, mode: Mode) -> Result<(Effect, Vec<String>)> {
+        let mut document = wanted.clone();
+        document["metadata"]["namespace"] = json!(self.project.namespace);
+        let (object, _) = Object::from_json(document.clone())?;
+        let request = ServerSideApply {
+            document: &document,
+            manager: apply::MANAGER,
+            force: true,
+            dry_run: mode == Mode::DryRun,
+        };
+        let applied = self.client.server_side_apply(&object.key(), request).await;
+        let applied = applied.with_context(|| format!("cannot apply {}", reference_to(&object)))?;
+        Ok((applied.effect, applied.warnings))
     }
 
     /// Deletes objects, and waits until their pods have ended.

@@ -199,6 +199,34 @@ fn a_renamed_service_goes_before_its_successor_starts() {
 }
 
 #[test]
+fn an_old_name_that_becomes_an_alias_is_freed_first() {
+    let project = project(&["Service/pg; annotations: {bosun.dev/aliases: 'a, db'}"]);
+    assert!(project.is_in_the_way(&stored(&["Service/db"])[0], &[]));
+}
+
+#[test]
+fn a_renamed_directory_does_not_replace_the_data() {
+    let at = |path: &str| {
+        format!(
+            "Deployment/web;; {}",
+            WRITER.replace(
+                "[{name: data}]",
+                &format!("[{{name: data, mountPath: /d, subPath: {path}}}]")
+            )
+        )
+    };
+    for (path, is_new, is_allowed) in [("old", true, true), ("new", true, false), ("new", false, true)] {
+        assert_eq!(
+            project(&[&at(path)])
+                .check_mounts(&stored(&[&at("old")]), |_, _| is_new)
+                .is_ok(),
+            is_allowed,
+            "{path}"
+        );
+    }
+}
+
+#[test]
 fn only_this_version_can_fail_a_deploy() {
     let owned =
         |kind: &str, owner: &str| format!("{kind}; ownerReferences: [{{uid: {owner}, controller: true}}]");

@@ -21,7 +21,7 @@ export function addressFacts(namespace, labels) {
   const names = services.map(({metadata}) => metadata.name);
   const rules = live(collection('networking.k8s.io', namespace, 'ingresses')).items.flatMap(({spec}) => spec.rules ?? []);
   const leadsHere = ({host, http}) => host && http?.paths.some(({backend}) => names.includes(backend.service?.name));
-  const published = services.filter(outside).map((service) => `${outside(service)}, port ${service.spec.ports.map(({port}) => port).join(', ')}`);
+  const published = services.filter(outside).map((service) => `${outside(service)}, at ${portsText(service.spec.ports)}`);
   return [
     ['From outside', [...rules.filter(leadsHere).map(({host}) => host), ...published].join('; ') || undefined],
     ['Services', services.length ? services.map(({metadata}) => [linkTo(KIND, metadata), ' ']) : undefined],

@@ -121,7 +121,7 @@ impl Service {
         // A typing error here would drop a schedule or a domain.
         for path in remaining(&self.fields["x-bosun"], "x-bosun.") {
             self.refuse(&format!(
-                "{path} is unknown; the keys are schedule, time_zone, parameters, domain and port"
+                "{path} is unknown, or lacks the key that it belongs to; the keys are schedule with time_zone, domain with port, and parameters"
             ));
         }
         for path in remaining(&self.fields.take(), "") {

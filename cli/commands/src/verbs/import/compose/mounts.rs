@@ -336,6 +336,13 @@ impl Storage<'_> {
                     service.warn(Concern::Data, "this is data, so it is copied only once, and later changes here are not deployed; configuration must be small, in the project, and mounted with :ro", &mount.target);
                     pod.needs_copy = true;
                 }
+                if matches!(found, Found::Nothing) && !is_written {
+                    service.warn(
+                        Concern::Behaviour,
+                        "this does not exist, so the service gets an empty directory",
+                        source,
+                    );
+                }
                 pod.mount_claim(FILES_CLAIM, mount, Some(&sub_path));
                 // An empty directory brings its owner.
                 let source = if matches!(found, Found::Nothing) {

@@ -7,7 +7,7 @@ use super::machine::{self, Machine};
 use crate::verbs::command_pod::CommandPod;
 use crate::verbs::import::name_part;
 use crate::verbs::import::variables::Variables;
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
 use bosun_core::kinds::cron_job::crontab::{LABEL, SOURCE_ANNOTATION};
@@ -113,6 +113,16 @@ impl Converter<'_> {
                 r"the command ends at the first %, as in cron; write \% in the format of a date".to_owned(),
             );
         }
+        if ["docker compose ", "docker-compose "]
+            .iter()
+            .any(|program| rest.contains(program))
+            && Call::find(rest).is_none()
+        {
+            warnings.push(
+                "the command acts on Docker's containers, and not on what `bosun deploy` has started"
+                    .to_owned(),
+            );
+        }
         let (word, arguments) = line::first_word(rest);
         let is_user_guessed = crontab.owner.is_some() && self.options.user.is_none();
         if is_user_guessed
@@ -187,25 +197,29 @@ impl Converter<'_> {
         Ok((cron_job, secret))
     }
 
-    /// The name of the command's program, and the command with `bosun exec` in place of Docker's.
+    /// The name of the command's program, and the command with Bosun in place of Docker.
     fn without_docker(&self, command: &str, schedule: &str, zone: &str) -> Result<(String, String)> {
         let Some(call) = Call::find(command) else {
             return Ok((program_name(command), command.to_owned()));
         };
         let program = program_name(call.rest);
-        let service = call.as_service(&program, schedule, zone);
+        let service = || call.as_service(&program, schedule, zone);
         ensure!(
-            call.is_exec,
-            "it runs in a service; add this to the services of the Compose file, and run `bosun deploy`:{service}"
+            call.is_exec || !call.is_plain(),
+            "it runs in a service; add this to the services of the Compose file, and run `bosun deploy`:{}",
+            service()
         );
-        let through = match self.options.image {
-            Some(_) => Err(anyhow!(
-                "it calls Docker, which the image lacks; import it without --image"
-            )),
-            None => call.through(&self.program, self.namespace),
-        };
-        let command = through.map_err(|why| anyhow!("{why}. If a new container will do, add this to the services of the Compose file instead:{service}"))?;
-        Ok((program, command))
+        ensure!(
+            self.options.image.is_none(),
+            "it calls Docker, which the image lacks; import it without --image"
+        );
+        match call.through(&self.program, self.namespace) {
+            Err(why) if call.is_plain() => bail!(
+                "{why}. If the command does not need the running container, add this to the services of the Compose file instead:{}",
+                service()
+            ),
+            command => Ok((program, command?)),
+        }
     }
 
     fn job_spec(

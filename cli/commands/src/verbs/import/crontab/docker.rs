@@ -2,7 +2,7 @@
 
 use crate::verbs::import::compose::label_of;
 use crate::verbs::import::shell_words;
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::json;
 
 /// The options of Docker and Compose that take a value as the next word.
@@ -36,6 +36,9 @@ pub(super) struct Call<'a> {
     /// The text before the program.
     before: &'a str,
     pub(super) is_exec: bool,
+    is_compose: bool,
+    /// The options before `exec` or `run` that have a value.
+    of_project: Vec<(&'a str, &'a str)>,
     /// Those after `exec` or `run` that have a value.
     options: Vec<(&'a str, &'a str)>,
     /// For `docker exec`, the name of a container.
@@ -52,7 +55,7 @@ impl<'a> Call<'a> {
             let program = next_word(&mut rest).rsplit('/').next();
             // `docker run` starts an image, and no service.
             if (program == Some("docker-compose") || (program == Some("docker") && !rest.starts_with("run ")))
-                && let Some(call) = Self::parse(before, rest)
+                && let Some(call) = Self::parse(before, rest, program?)
             {
                 return Some(call);
             }
@@ -60,19 +63,26 @@ impl<'a> Call<'a> {
         None
     }
 
-    fn parse(before: &'a str, mut rest: &'a str) -> Option<Self> {
-        let (mut verb, mut options) = (None, Vec::new());
+    fn parse(before: &'a str, mut rest: &'a str, program: &str) -> Option<Self> {
+        let mut is_compose = program != "docker";
+        let mut verb = None;
+        let mut options = Vec::new();
+        let mut of_project = Vec::new();
         loop {
             match (next_word(&mut rest), verb) {
                 (option, _) if WITH_VALUE.contains(&option) => options.push((option, next_word(&mut rest))),
                 (option, _) if option.starts_with('-') => options.extend(option.split_once('=')),
-                ("compose", None) => {}
-                (word @ ("exec" | "run"), None) => (verb, options) = (Some(word), Vec::new()),
+                ("compose", None) => is_compose = true,
+                (word @ ("exec" | "run"), None) => {
+                    (verb, of_project) = (Some(word), std::mem::take(&mut options))
+                }
                 ("", _) | (_, None) => return None,
                 (service, Some(verb)) => {
                     return Some(Self {
                         before,
                         is_exec: verb == "exec",
+                        is_compose,
+                        of_project,
                         options,
                         service,
                         rest,
@@ -82,14 +92,76 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The same line for `bosun exec`, which is `program`. Pipes and files stay on the machine of the crontab.
-    pub(super) fn through(&self, program: &[String], namespace: Option<&str>) -> Result<String> {
-        let Some(namespace) = namespace else {
-            bail!(
-                "it needs the running container of {}; add -n with the namespace of the deployed project",
-                self.service
-            );
+    /// Whether a scheduled service could do all that the line does. Conditions, pipes and files need the machine of the crontab.
+    pub(super) fn is_plain(&self) -> bool {
+        let before: Vec<&str> = self.before.split_whitespace().collect();
+        let mut after = self.rest[before_operator(self.rest).len()..].split([' ', '>']);
+        let is_log = |word: &str| {
+            matches!(word, "" | "2" | "&" | "&1" | "/dev/null")
+                || word.contains("/log/")
+                || word.contains(".log")
         };
+        self.is_compose
+            && matches!(before[..], [] | ["cd", _, "&&"])
+            && after.all(is_log)
+            && self
+                .options
+                .iter()
+                .all(|(option, _)| !matches!(*option, "-v" | "--volume"))
+    }
+
+    /// The name that Compose gives the project of the line, unless its file has another.
+    fn project(&self) -> Option<String> {
+        let value = |names: &[&str]| {
+            self.of_project
+                .iter()
+                .find(|(option, _)| names.contains(option))
+                .map(|(_, value)| *value)
+        };
+        let of_file = || {
+            value(&["-f", "--file"])?
+                .rsplit_once('/')
+                .map(|(directory, _)| directory)
+                .filter(|directory| *directory != ".")
+        };
+        let entered = || self.before.rsplit_once("cd ")?.1.split([' ', ';', '&']).next();
+        let path = value(&["-p", "--project-name"])
+            .or(value(&["--project-directory"]))
+            .or_else(of_file)
+            .or_else(entered)?;
+        path.trim_end_matches('/').rsplit('/').next().map(label_of)
+    }
+
+    /// The same line with Bosun, which is `program`. Pipes and files stay on the machine of the crontab.
+    pub(super) fn through(&self, program: &[String], namespace: Option<&str>) -> Result<String> {
+        let namespace = namespace.with_context(|| {
+            format!(
+                "it needs the deployed {}; add -n with the namespace of its project",
+                self.service
+            )
+        })?;
+        let name = label_of(self.service);
+        // Compose calls its containers PROJECT-SERVICE-1.
+        let service = if self.is_compose {
+            Some(name.as_str())
+        } else {
+            name.strip_prefix(&format!("{namespace}-"))
+                .and_then(|name| name.strip_suffix("-1"))
+        };
+        let service = service.with_context(|| {
+            format!(
+                "{} may be no container of {namespace}; write `docker compose -p NAMESPACE exec SERVICE`",
+                self.service
+            )
+        })?;
+        if let Some(project) = self
+            .project()
+            .filter(|project| self.is_compose && project != namespace)
+        {
+            bail!(
+                "it is for the project {project}, and -n names {namespace}; import it with another -n, or add `-p {namespace}` to the line if that is the same project"
+            );
+        }
         ensure!(
             Call::find(self.rest).is_none(),
             "it calls Docker twice; put it into a script that calls `bosun exec`"
@@ -98,7 +170,7 @@ impl<'a> Call<'a> {
         for (option, value) in &self.options {
             ensure!(
                 matches!(*option, "-e" | "--env"),
-                "`bosun exec` has nothing like {option}; write the command without it"
+                "Bosun has nothing like {option} here; write the command without it"
             );
             variables += &if value.contains('=') {
                 format!("env {value} ")
@@ -106,14 +178,9 @@ impl<'a> Call<'a> {
                 format!("env {value}=\"${value}\" ")
             };
         }
-        // Compose calls its containers PROJECT-SERVICE-1.
-        let name = label_of(self.service);
-        let service = name
-            .strip_prefix(&format!("{namespace}-"))
-            .and_then(|name| name.strip_suffix("-1"))
-            .unwrap_or(&name);
+        let verb = if self.is_exec { "exec -i" } else { "run -i --from" };
         Ok(format!(
-            "{}{} exec -i -n {namespace} deployment/{service} -- {variables}{}",
+            "{}{} -n {namespace} {verb} deployment/{service} -- {variables}{}",
             self.before,
             shell_words(program),
             self.rest
@@ -134,21 +201,12 @@ impl<'a> Call<'a> {
             let value = value.trim_matches(['"', '\'']);
             match (*option, value.split_once('=')) {
                 ("-e" | "--env", Some((name, value))) => {
-                    service["environment"][name] = json!(value.trim_matches(['"', '\'']))
+                    service["environment"][name] = json!(value.trim_matches(['"', '\'']));
                 }
                 ("-e" | "--env", None) => service["environment"][value] = json!(null),
                 ("-u" | "--user", _) => service["user"] = json!(value),
                 ("-w" | "--workdir", _) => service["working_dir"] = json!(value),
                 ("--entrypoint", _) => service["entrypoint"] = json!(value),
-                ("-v" | "--volume", _) => {
-                    service["volumes"] = service["volumes"]
-                        .as_array()
-                        .into_iter()
-                        .flatten()
-                        .cloned()
-                        .chain([json!(value)])
-                        .collect()
-                }
                 _ => {}
             }
         }
@@ -159,14 +217,7 @@ impl<'a> Call<'a> {
             &json!({format!("{}-{program}", self.service): service}),
             &["extends", "command"],
         );
-        let left_out = self.rest[before_operator(self.rest).len()..].trim();
-        let remark = if left_out.is_empty() {
-            String::new()
-        } else {
-            format!("# without: {left_out}\n")
-        };
-        (remark + &yaml)
-            .lines()
+        yaml.lines()
             .fold(String::new(), |text, line| text + "\n  " + line)
     }
 }

@@ -23,7 +23,7 @@ fn fields(manifests: &str, pointer: &str) -> Vec<Value> {
     let documents = bosun_yaml::documents(manifests).expect("YAML");
     documents
         .iter()
-        .map(|document| document.to_json())
+        .map(bosun_yaml::YamlNode::to_json)
         .filter(|object| object["kind"] == "CronJob")
         .map(|object| object.pointer(pointer).cloned().unwrap_or_default())
         .collect()

@@ -82,6 +82,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = &context.client()?;
     crate::minimum_version::require(client).await?;
     let (compose, input) = compose::read(&args.files, &args.profile)?;
+    let services = compose.ask_later(&["--profile", "*", "config", "--services"]);
     let definitions = Definitions::parse(&input)?;
     if !args.no_build && definitions.images().any(|(_, _, is_built)| is_built) {
         compose
@@ -95,8 +96,7 @@ pub async fn run(context: &CommandContext, args: Args) -> Result<()> {
         bail!("the image {image} has not been built; leave out --no-build");
     }
     let converted = &compose::convert(context.terminal, &input, |image| pull_missing(context, image))?;
-    let services = compose.ask(&["--profile", "*", "config", "--services"]);
-    let services = services.context("cannot list the services of all profiles")?;
+    let services = services().context("cannot list the services of all profiles")?;
     let mut project = Project {
         name: definitions.project(),
         namespace: context

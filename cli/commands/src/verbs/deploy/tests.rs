@@ -1,5 +1,4 @@
 //! The decisions of a deploy, and the script that fills claims.
-#![expect(clippy::disallowed_methods, reason = "the script works on real files")]
 
 use super::domains::changed_hosts;
 use super::plan::Project;

@@ -1,10 +1,9 @@
 //! Calls Docker and Docker Compose on this machine.
-#![expect(clippy::disallowed_methods, reason = "these programs are at the edge")]
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::{ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
 /// The ways to call Compose.
 const PROGRAMS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
@@ -42,12 +41,18 @@ impl Compose {
         ))
     }
 
-    /// What Compose prints for these arguments.
-    pub(in crate::verbs) fn ask(&self, arguments: &[&str]) -> Result<String> {
-        run(&mut self.command(arguments))
+    /// Lets Compose work out its answer while this program goes on, because each call reads the whole project.
+    pub(in crate::verbs) fn ask_later(&self, arguments: &[&str]) -> impl FnOnce() -> Result<String> + use<> {
+        let mut command = self.command(arguments);
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn();
+        move || text_of(&command, child.and_then(Child::wait_with_output))
     }
 
-    /// The same, but the messages of Compose, as about a variable that is not set, go straight to the user.
+    /// What Compose prints. Its messages, as about a variable that is not set, go straight to the user.
     pub(super) fn ask_aloud(&self, arguments: &[&str]) -> Result<String> {
         run(self.command(arguments).stderr(Stdio::inherit()))
     }
@@ -106,11 +111,13 @@ pub(in crate::verbs) fn read_output<T>(
 }
 
 fn run(command: &mut Command) -> Result<String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("cannot run {program}"))?;
+    let output = command.stdin(Stdio::null()).output();
+    text_of(command, output)
+}
+
+fn text_of(command: &Command, output: std::io::Result<Output>) -> Result<String> {
+    let program = command.get_program().to_string_lossy();
+    let output = output.with_context(|| format!("cannot run {program}"))?;
     let message = String::from_utf8_lossy(&output.stderr);
     ensure!(
         output.status.success(),

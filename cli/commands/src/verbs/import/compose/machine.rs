@@ -45,14 +45,14 @@ pub(super) fn read_input() -> Result<Input> {
 }
 
 pub(super) fn read_project(compose: &Compose, files: &[PathBuf]) -> Result<Input> {
+    let environment = compose.ask_later(&["config", "--environment"]);
+    let used = compose.ask_later(&["config", "--variables", "--format", "json"]);
     let config = compose
         .ask_aloud(&["config"])
         .context("Docker Compose cannot read the project")?;
     // Versions before 2.28 lack these options.
-    let environment = compose.ask(&["config", "--environment"]).unwrap_or_default();
-    let used = compose
-        .ask(&["config", "--variables", "--format", "json"])
-        .unwrap_or_default();
+    let environment = environment().unwrap_or_default();
+    let used = used().unwrap_or_default();
     let used: Map<String, Value> = serde_json::from_str(&used).unwrap_or_default();
     let variables: BTreeMap<String, String> = environment
         .lines()

@@ -257,6 +257,12 @@ impl Storage<'_> {
         }
     }
 
+    fn in_project<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        path.strip_prefix(self.directory)
+            .ok()
+            .filter(|_| self.directory != Path::new("/"))
+    }
+
     fn bind(
         &mut self,
         service: &mut Service,
@@ -270,10 +276,7 @@ impl Storage<'_> {
                 "{source} cannot be mounted, because Docker does not manage the pods; remove the service, or use its setup for Kubernetes"
             ));
         }
-        let in_project = path
-            .strip_prefix(self.directory)
-            .ok()
-            .filter(|_| self.directory != Path::new("/"));
+        let in_project = self.in_project(path);
         if remaining(&mount.bind, "").iter().any(|key| key == "propagation") {
             service.warn(
                 Concern::Detail,
@@ -302,8 +305,21 @@ impl Storage<'_> {
         if let Some(files) = may_be_configuration.then(|| machine::small_tree(path)).flatten() {
             return add_files(service, files, (&mount.target, None), pod);
         }
+        self.copy(service, (mount, is_written), image, pod);
+    }
+
+    /// Mounts a copy of a file, or of a directory with data.
+    fn copy(
+        &mut self,
+        service: &mut Service,
+        (mount, is_written): (&Mount, bool),
+        image: &Image,
+        pod: &mut PodVolumes,
+    ) {
+        let source = &mount.source;
+        let path = Path::new(source);
         // Relative paths stay the same in each checkout of the project.
-        let sub_path = match in_project {
+        let sub_path = match self.in_project(path) {
             Some(relative) => Path::new("project").join(relative),
             None => Path::new("host").join(path.strip_prefix("/").unwrap_or(path)),
         };

@@ -99,7 +99,7 @@ impl Network {
         };
         names.retain(|name| Some(name) != hostname.as_ref() && is_checked(name) && !name.contains('_'));
         if let Some(hosts) = pod["hostAliases"].as_array_mut().filter(|_| !names.is_empty()) {
-            hosts.push(json!({"ip": "127.0.0.1", "hostnames": BTreeSet::from_iter(names.iter().map(|name| name.to_ascii_lowercase()))}));
+            hosts.push(json!({"ip": "127.0.0.1", "hostnames": names.iter().map(|name| name.to_ascii_lowercase()).collect::<BTreeSet<_>>()}));
         }
         pod["hostname"] = json!(hostname);
     }

@@ -331,10 +331,22 @@ fn the_file_chooses_the_workload() {
             "/metadata/name",
             json!("a-t"),
         ),
+    ] {
+        assert_eq!(
+            field(&import(&format!("a: {{{keys}}}")), object, pointer),
+            expected,
+            "{keys}"
+        );
+    }
+}
+
+#[test]
+fn the_file_and_the_image_say_the_rest() {
+    for (keys, object, pointer, expected) in [
         (
             "image: checked",
             "Deployment",
-            &format!("{CONTAINER}/readinessProbe/periodSeconds"),
+            format!("{CONTAINER}/readinessProbe/periodSeconds").as_str(),
             json!(2),
         ),
         (

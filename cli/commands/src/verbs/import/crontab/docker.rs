@@ -74,7 +74,7 @@ impl<'a> Call<'a> {
                 (option, _) if option.starts_with('-') => options.extend(option.split_once('=')),
                 ("compose", None) => is_compose = true,
                 (word @ ("exec" | "run"), None) => {
-                    (verb, of_project) = (Some(word), std::mem::take(&mut options))
+                    (verb, of_project) = (Some(word), std::mem::take(&mut options));
                 }
                 ("", _) | (_, None) => return None,
                 (service, Some(verb)) => {
@@ -166,18 +166,19 @@ impl<'a> Call<'a> {
             Call::find(self.rest).is_none(),
             "it calls Docker twice; put it into a script that calls `bosun exec`"
         );
-        let mut variables = String::new();
+        let mut variables = Vec::new();
         for (option, value) in &self.options {
             ensure!(
                 matches!(*option, "-e" | "--env"),
                 "Bosun has nothing like {option} here; write the command without it"
             );
-            variables += &if value.contains('=') {
+            variables.push(if value.contains('=') {
                 format!("env {value} ")
             } else {
                 format!("env {value}=\"${value}\" ")
-            };
+            });
         }
+        let variables = variables.concat();
         let verb = if self.is_exec { "exec -i" } else { "run -i --from" };
         Ok(format!(
             "{}{} -n {namespace} {verb} deployment/{service} -- {variables}{}",

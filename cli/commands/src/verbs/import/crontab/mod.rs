@@ -85,20 +85,6 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
             terminal.note("A pipe counts as its user's one crontab. For a second one, add --name, or it may replace the first.");
         }
     }
-    let server = context
-        .global
-        .server
-        .as_ref()
-        .or(context.environment.server.as_ref());
-    let mut program = vec![machine::own_program()?];
-    program.extend(server.map(|server| format!("--server={server}")));
-    program.extend(
-        context
-            .global
-            .context
-            .as_ref()
-            .map(|name| format!("--context={name}")),
-    );
     let namespace = context.global.namespace.as_deref();
     let converter = Converter {
         options,
@@ -106,7 +92,7 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
         zone: &zone,
         node: node.as_deref(),
         namespace,
-        program,
+        program: own_command(context)?,
     };
     let stored = cluster::imported(context).await;
     let (mut printed, mut is_complete, mut taken) = (0, true, BTreeSet::new());
@@ -143,6 +129,18 @@ pub(super) async fn run(context: &CommandContext, options: &Options) -> Result<(
         bail!("nothing to import: no line has a schedule and a command");
     }
     Ok(())
+}
+
+/// The words with which a command of this machine reaches the same cluster.
+fn own_command(context: &CommandContext) -> Result<Vec<String>> {
+    let CommandContext {
+        global, environment, ..
+    } = context;
+    let server = global.server.as_ref().or(environment.server.as_ref());
+    let mut words = vec![machine::own_program()?];
+    words.extend(server.map(|server| format!("--server={server}")));
+    words.extend(global.context.as_ref().map(|name| format!("--context={name}")));
+    Ok(words)
 }
 
 /// Names and prints the CronJobs of a crontab, with their Secrets. `stored` are the imported CronJobs of the cluster.

@@ -13,7 +13,7 @@ const REPEATED_SEED: u64 = 145;
 const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
 /// The first three catch the planted bugs: a person aborts a restored command, and chooses a generation. In the others, the claim is
 /// rescued. In 831417824, the backup lacks the claim and the node with its data.
-const ROLLBACK_SEEDS: [u64; 6] = [13, 18, 1, 274, 831_417_824, 151_520_674];
+const ROLLBACK_SEEDS: [u64; 7] = [13, 18, 1, 274, 831_417_824, 151_520_674, 154_446_442];
 
 fn check(seed: u64) -> Report {
     let report = Case::Seed(seed).run();

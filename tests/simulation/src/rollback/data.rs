@@ -71,8 +71,17 @@ impl Data {
             let last_row = self.last_rows.get(&directory).copied().unwrap_or(0);
             // The directory of a claim that starts empty by choice has the time at the end of its name.
             let is_for_it = |start: &mut String| last_row == 0 && directory.1.starts_with(&*start);
-            let is_chosen =
-                self.chosen.remove(&directory.1) || self.chosen_empty.take_if(is_for_it).is_some();
+            let starts_empty = self.chosen_empty.take_if(is_for_it).is_some();
+            let is_chosen = self.chosen.remove(&directory.1) || starts_empty;
+            if starts_empty {
+                // The person could not know of these, so the cluster asks again. Both sides have rows by then, and either answer is a choice.
+                let unseen = self
+                    .protected
+                    .iter()
+                    .filter(|(node, _)| !self.has_reported(node, now));
+                let unseen: Vec<String> = unseen.map(|(_, name)| name.clone()).collect();
+                self.chosen.extend(unseen);
+            }
             if last_row != self.acknowledged && !is_chosen {
                 let why = format!(
                     "{now:?}: the database runs with {directory:?}, which lacks row {}: {:#?}",

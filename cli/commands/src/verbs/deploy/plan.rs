@@ -4,8 +4,8 @@ use crate::output::names::reference_to;
 use crate::verbs::apply::was_applied;
 use crate::verbs::import::compose::{PROJECT_LABEL, SERVICE_LABEL};
 use anyhow::{Result, bail};
+use bosun_core::kinds::job;
 use bosun_core::kinds::service::ALIASES_ANNOTATION;
-use bosun_core::kinds::{controller_of, job};
 use bosun_proto::pod_runtime::IMAGE_CLASS;
 use bosun_proto::{Kind, Object};
 use serde_json::Value;
@@ -135,7 +135,7 @@ impl Project {
                 .get(SERVICE_LABEL)
                 .is_some_and(|service| self.inactive.contains(service));
             // The Jobs of CronJobs and of `bosun run` have the labels, too.
-            let is_made = was_applied(metadata) && controller_of(metadata).is_none();
+            let is_made = was_applied(metadata);
             KINDS.contains(&object.kind())
                 && self.has_label(object)
                 && is_made

@@ -131,6 +131,7 @@ fn only_its_own_objects_and_those_of_an_import_are_changed() {
             true,
         ),
         (&["Deployment/db;; selector: {matchLabels: {app: db}}"], false),
+        (&[&imported.replace("CLASS", "other")], false),
         (&["Service/db;; selector: {app: other}"], false),
         (&["pvc/data; labels: {bosun.dev/project: blog}"], false),
         (&["pvc/data", &foreign_writer], false),
@@ -251,6 +252,14 @@ fn only_this_version_can_fail_a_deploy() {
         (&["Deployment/web", &set, &crashing("new", 2)], "Waits"),
         (&["Deployment/web", &set, &crashing("new", 3)], "Failed"),
         (&["Deployment/web", &old_set, &set, &crashing("old", 3)], "Waits"),
+        (
+            &[
+                "Deployment/web",
+                &set,
+                &crashing("new", 3).replace("waiting", "running"),
+            ],
+            "Waits",
+        ),
         (&[failed], "Failed"),
         (&[failed, "Job/m-retry-1"], "Waits"),
         (

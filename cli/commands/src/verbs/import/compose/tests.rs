@@ -558,14 +558,8 @@ fn configuration_becomes_secrets_and_data_goes_into_a_claim() {
         );
     }
     assert!(with(&mount("nginx.conf", true), "").warnings[0].contains("127.0.0.11"));
-    let around_volume = with(
-        &format!(
-            "{}, {{type: volume, target: /my site/modules}}",
-            mount("my site", true)
-        ),
-        "",
-    );
-    assert_eq!(field(&around_volume, "Secret", "/kind"), Value::Null);
+    let inner = mount("my site", true) + ", {type: volume, target: /my site/modules}";
+    assert_eq!(field(&with(&inner, ""), "Secret", "/kind"), Value::Null);
     let written = with(&mount("my site", true), &mount("my site/inner", false));
     let seeds: Vec<_> = written
         .seeds

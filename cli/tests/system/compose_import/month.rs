@@ -43,6 +43,7 @@ impl Shop<'_> {
 
     fn move_in(&self) {
         self.run("docker-compose up -d --build; docker-compose exec -T db sh -c 'echo order-1 >/db/orders'");
+        self.refuses(&format!("echo 'services: {{db: {{image: a, volumes: [db:/db]}}}}\nvolumes: {{db: }}' >/run/shop/db.yaml; DOCKER_HOST=unix:///run/none {DEPLOY} -f db.yaml"), "cannot ask Docker");
         self.refuses(DEPLOY, "--docker-volumes copy");
         self.refuses(&format!("{DEPLOY} --docker-volumes copy"), "may write to");
         self.run("docker-compose down; docker volume rm shop_static");

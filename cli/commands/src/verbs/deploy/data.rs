@@ -52,13 +52,17 @@ impl Deploy<'_> {
                 ));
             }
         }
-        if !copies.is_empty() && !self.args.force {
+        if copies.is_empty() {
+            return Ok(copies);
+        }
+        // Also with --force, because a Docker that does not answer looks like one without volumes.
+        let containers = sources::running_containers()?;
+        if !self.args.force {
             self.project.check_mounts(stored, |claim, path| {
                 copies
                     .iter()
                     .any(|copy| copy.claim == claim && (copy.path == path || copy.path.is_empty()))
             })?;
-            let containers = sources::running_containers();
             copies
                 .iter()
                 .filter_map(|copy| copy.origin.as_ref())

@@ -141,7 +141,7 @@ impl Deploy<'_> {
         });
         for object in earlier.filter(|_| !self.args.dry_run.on()) {
             let name = &object.metadata().name;
-            // One that has no running pod may wait for ever, for the very thing that this deploy mends.
+            // A migration without a running pod may wait for a service that only this deploy can fix.
             let runs = |pod: &Pod| {
                 bosun_core::kinds::is_controlled_by(pod.metadata(), object.metadata())
                     && bosun_core::kinds::pod::status(pod).phase == "Running"

@@ -114,12 +114,14 @@ impl Origin {
     }
 }
 
-/// What Docker says of the containers that run. Without Docker, none does.
-pub(super) fn running_containers() -> Vec<Value> {
-    let ids = docker::ask(&["ps", "--quiet"]).unwrap_or_default();
-    ids.lines()
+/// What Docker says of the containers that run.
+pub(super) fn running_containers() -> Result<Vec<Value>> {
+    let ids = docker::ask(&["ps", "--quiet"])
+        .context("cannot ask Docker whether it has data for the new volumes, so nothing was deployed")?;
+    Ok(ids
+        .lines()
         .filter_map(|id| docker::inspect("container", id))
-        .collect()
+        .collect())
 }
 
 /// Whether an image has a directory with files, or with an owner other than root. Docker gives a new volume both.

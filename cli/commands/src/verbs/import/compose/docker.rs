@@ -131,7 +131,7 @@ fn text_of(command: &Command, output: std::io::Result<Output>) -> Result<String>
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A container that never runs. Through it, Docker reads an image, a volume or a directory with its owners, whoever the user is.
+/// A container that never runs. `docker cp` reads its image and mounts as root, so it also gets files that the user cannot read.
 pub(in crate::verbs) struct Reader(String);
 
 impl Reader {
